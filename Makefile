@@ -119,7 +119,7 @@ $(VENV)/.installed-%: requirements/%.lock $(INSTALLED)
 
 $(INSTALLED_DOCS) $(INSTALLED_BROWSER) $(INSTALLED_CLUSTER): $(INSTALLED_DEV)
 
-include $(addprefix mk/,suites.mk systems.mk engine.mk kafka.mk real.mk benchmarks.mk generated.mk)
+include $(addprefix mk/,suites.mk systems.mk engine.mk kafka.mk stores.mk real.mk benchmarks.mk generated.mk)
 
 help: ## This list
 	@awk -F ':.*## ' 'FNR == 1 && NR > 1 { print "" } /^[a-z-]+:.*## / { printf "%-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)

@@ -6,7 +6,7 @@ ENGINE_PACKAGES := docker.io docker-registry iptables iproute2 busybox-static ng
 ON_ENGINE := PATH="$(CURDIR)/$(BIN):$$PATH:/usr/sbin:$(CURDIR)/$(FOR_ENGINE)/compose" tests/engine/private_engine.sh $(ENGINE)
 
 docker-test: $(INSTALLED_DEV) $(FOR_ENGINE)/.installed-$(ENGINE) ## --on docker, on a private engine; needs root (ENGINE=podman)
-	$(ON_ENGINE) sh -c 'python tests/engine/images.py && python -m pytest -m docker --durations 10 tests/engine tests/systems/test_markers.py'
+	$(ON_ENGINE) sh -c 'python tests/engine/images.py && python -m pytest -m "docker and not further" --durations 10 tests/engine tests/systems/test_markers.py'
 
 docker-bench: install $(FOR_ENGINE)/.installed-$(ENGINE) ## Measure on that engine
 	$(ON_ENGINE) sh -c 'python tests/engine/images.py && python benchmarks/engine.py'

@@ -64,7 +64,7 @@ def test_a_store_that_keeps_its_files_in_a_folder_is_not_doubled(tmp_path, sourc
         *fields.get("volumes", ()),
     ]
     found = project(
-        tmp_path, {"image": "getmeili/meilisearch", **fields, "volumes": mounts}, "http://db:7700"
+        tmp_path, {"image": "typesense/typesense", **fields, "volumes": mounts}, "http://db:7700"
     )
     assert programs_in(found, "web") == (["web", "db"] if is_doubled else ["web"])
 

@@ -13,6 +13,8 @@ from polyarch.own_systems.stand_ins.records import StandInSettings
 
 _SOME_PORTS, _OTHER_PORTS = 10.0, 30.0
 """Seconds for a service to open its first published port: if it has opened another published one, or none."""
+UNKNOWN_STORE = "store"
+"""The product of a service that keeps data in a form that Polyarch cannot read."""
 
 
 class Health(Record, frozen=True, kw_only=True):

@@ -2,21 +2,16 @@
 
 from __future__ import annotations
 
-import contextlib
-import os
-import re
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from pathlib import Path
-from typing import Any
 
 from msgspec.structs import replace
 
 from polyarch.own_systems.description import Description, Service, Volume, is_dashboard
 from polyarch.own_systems.products.known import product_of
 from polyarch.own_systems.readers.detect import is_compose_file
+from polyarch.own_systems.recognition import is_an_unknown_store
 from polyarch.runtimes.links.rules import Rule
-
-_CODE = re.compile(r"\.(py|[cm]?js|ts|rb|php|go|jar|dll|exs?)$|^(package\.json|Gemfile)$")
 
 
 def programs_in(description: Description, front: str) -> list[str]:
@@ -31,42 +26,8 @@ def programs_in(description: Description, front: str) -> list[str]:
 
 
 def _is_infrastructure(service: Service, description: Description) -> bool:
-    """An unknown store is somebody else's image, which keeps files and needs no other service."""
-    if is_dashboard(service) or product_of("", service.command):
-        return True
-    if "build" in service.container or service.needs:
-        return False
-    mounts = service.container.get("volumes", ())
-    if {mount["type"] for mount in mounts} == {"volume"}:
-        return True
-    if any(_holds_code(mount, service) for mount in mounts):
-        return False
-    others = [other for other in description.services if other is not service]
-    shared = {mount.get("source") for other in others for mount in other.container.get("volumes", ())}
-    keeps_files = any(_can_keep_data(mount) and mount.get("source", "") not in shared for mount in mounts)
-    is_called = any(_calls(other, service) for other in others)
-    return keeps_files and is_called and not any(_calls(service, other) for other in others)
-
-
-def _can_keep_data(mount: Mapping[str, Any]) -> bool:
-    is_folder = mount["type"] == "bind" and not os.path.isfile(mount["source"])
-    return (is_folder or mount["type"] == "volume") and not mount.get("read_only")
-
-
-def _holds_code(mount: Mapping[str, Any], service: Service) -> bool:
-    if mount["type"] != "bind":
-        return False
-    if Path(service.container.get("working_dir", "")).is_relative_to(mount["target"]):
-        return True
-    names = [mount["source"]]
-    with contextlib.suppress(OSError):
-        names += os.listdir(mount["source"])
-    return any(map(_CODE.search, names))
-
-
-def _calls(caller: Service, callee: Service) -> bool:
-    host = re.compile(rf"(^|@|//){re.escape(callee.name)}($|[:/])")
-    return callee.name in caller.needs or any(map(host.search, caller.environment.values()))
+    is_known = is_dashboard(service) or bool(product_of("", service.command))
+    return is_known or is_an_unknown_store(service, description)
 
 
 def doubled(description: Description, programs: Collection[str], delay: float) -> Description:

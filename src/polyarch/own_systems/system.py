@@ -22,6 +22,7 @@ from polyarch.experiment.results.profile import PAUSE, Learned, Profile
 from polyarch.jobs.pay_per_use import METRICS
 from polyarch.own_systems.attachments.preparation import ready_for_a_standby
 from polyarch.own_systems.description import (
+    UNKNOWN_STORE,
     WEB_SERVERS,
     Description,
     Inspection,
@@ -38,6 +39,7 @@ from polyarch.own_systems.products import MAIL_CATCHERS
 from polyarch.own_systems.products.known import STORES
 from polyarch.own_systems.readers.detect import described
 from polyarch.own_systems.readers.detect import is_system as is_system
+from polyarch.own_systems.recognition import recognise, with_stores
 from polyarch.own_systems.sandbox.engine.consent import check_kinds
 from polyarch.own_systems.sandbox.messages import Started
 from polyarch.own_systems.setups import Setup, change, kept_for, with_replicas
@@ -95,6 +97,8 @@ class OwnSystem(Architecture):
         self.name = Path(self.file).name  # type: ignore[misc]
         self.inspections: dict[str, Inspection | None] = {}
         """By service: the containers of the stores that a run has looked into."""
+        self.recognised: dict[str, str] = {}
+        """By service: the stores that were known only after their start."""
 
     def with_values(self, **values: Any) -> OwnSystem:
         """A further copy with other parameters."""
@@ -125,7 +129,7 @@ class OwnSystem(Architecture):
         description = doubled(description, self.doubled, self.start_delay)
         if self.old_version:
             description = both_versions(self.old_version, sharing_the_project(description), front, self.tasks)
-        return kept_for(self.keep, change(description, self.setup, front))
+        return with_stores(kept_for(self.keep, change(description, self.setup, front)), self.recognised)
 
     @property
     def front_service(self) -> str:
@@ -348,6 +352,8 @@ class RunningProgram(LiveComponent):
         self.lacks: list[OutsideHost] = []
         """The protected places without which it has failed to start.  It is then not started again."""
         self.memberships = Memberships()
+        self.recognised: str | None = None
+        """The store that it has turned out to be; empty if it is none, and None before its first start."""
 
     @property
     def process(self) -> str:
@@ -367,6 +373,19 @@ class RunningProgram(LiveComponent):
         self.up = True
         await self.memberships.note(self.wires, self.process)
         await self._open_doors()
+        if self.recognised is None:
+            self.recognised = await self._recognise()
+
+    async def _recognise(self) -> str:
+        service = self.declared.service
+        is_unknown = not (service.what or service.idle or self.declared.front) and self.process.endswith("-0")
+        if not (is_unknown and self.started.wired and self.wires.has_operations):
+            return ""
+        if service.container:  # its image may declare volumes
+            service = msgspec.structs.replace(
+                service, inspection=(await as_started(self.wires, service)).inspection
+            )
+        return await recognise(self.wires, service, self.started.ports)
 
     async def _open_doors(self) -> None:
         if self.declared.may_not_listen and not self.started.ports:
@@ -376,7 +395,10 @@ class RunningProgram(LiveComponent):
             self.port = await self.wires.door(self.declared.service.name, tcp=tcp)
         elif not self.port and self.declared.service.what in (
             "",
+            UNKNOWN_STORE,
             "Elasticsearch",
+            "Meilisearch",
+            "MinIO",
             *WEB_SERVERS,
             *MAIL_CATCHERS,
         ):

@@ -42,8 +42,20 @@ class Subject(Parts):
         self.session = cast("LocalSession", trial.session)
         self.sandbox: Sandbox = self.session.wires
         self.operations = None if trial.question.runtime == "cluster" else cast("Operations", self.sandbox)
-        self.programs = cast("dict[str, RunningProgram]", self.session.components)
-        """By process."""
+        started = cast("dict[str, RunningProgram]", self.session.components)
+        self.system.recognised |= {
+            service_of(process): program.recognised
+            for process, program in started.items()
+            if program.recognised
+        }
+        self.programs = {
+            process: program
+            for process, program in started.items()
+            if not (
+                service_of(process) in self.system.recognised and program.declared.service.is_spare(process)
+            )
+        }
+        """By process.  The spare of a service that has turned out to be a store is never started."""
         self.epoch = self.session.process.epoch * 1e-9
         """The monotonic time at which the history's clock was 0."""
         self.description = self.system.description

@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Mapping
 
-from polyarch.own_systems.description import Inspection, Service
+from polyarch.own_systems.description import UNKNOWN_STORE, Inspection, Service
 
 
 @dataclasses.dataclass(eq=False)
@@ -20,6 +20,8 @@ class Parts:
     def name(self, service: str) -> str:
         """``Redis``, or ``Redis (cache)`` if there are several, or its name in the file."""
         what = self.services[service].what
+        if what == UNKNOWN_STORE:
+            return service
         several = sum(other.what == what for other in self.services.values()) > 1
         return f"{what} ({service})" if what and several else what or service
 

@@ -9,7 +9,7 @@ import re
 import signal
 import stat
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
 MOST_FILES = 100_000
@@ -31,8 +31,10 @@ class Folder(NamedTuple):
     """The root of their file system, if they have their own.  Writes go through it, at ``shown``."""
     lower: str = ""
     """If ``path`` is the upper layer of an overlay: the originals, which are only ever read."""
-    skipped: Sequence[str] = ()
-    """The entries that are watched as folders of their own."""
+    skipped: Collection[str] = ()
+    """The entries that are watched as folders of their own, or not at all."""
+    scratch: str = ""
+    """A pattern for further paths at which only databases count."""
 
     def show(self, name: str) -> str:
         """The path of an entry, for the user."""
@@ -64,7 +66,7 @@ def stamp_of(path: str) -> Stamp | None:
     )
 
 
-def stamps_in(top: str, skipped: Sequence[str] = ()) -> dict[str, Stamp]:
+def stamps_in(top: str, skipped: Collection[str] = ()) -> dict[str, Stamp]:
     """All entries, by the rest of their paths."""
     found, names = dict[str, Stamp](), [""]
     while names and len(found) <= MOST_FILES:

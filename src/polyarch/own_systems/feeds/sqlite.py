@@ -11,6 +11,7 @@ import json
 import os
 import shutil
 import sqlite3
+import threading
 from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import quote
@@ -103,22 +104,35 @@ class Database:
 
 def _back_up(copy: str, root: str, path: str) -> None:
     """SQLite resolves links by itself, and would turn a path through ``root`` into that of the user's real
-    file.  This function therefore changes the root of its thread, which must not be used again."""
+    file.  This function therefore changes the root of its thread."""
 
     def refuse_to_wait(status: int, *_: int) -> None:
         if status in (sqlite3.SQLITE_BUSY, sqlite3.SQLITE_LOCKED):
             raise NotRewound(BLOCKED)
 
     with contextlib.closing(sqlite3.connect(f"file:{quote(copy)}?immutable=1", uri=True)) as source:
-        if root:
-            import ctypes
-
-            if ctypes.CDLL(None).unshare(_CLONE_FS):
-                raise NotRewound("the service's file system cannot be entered")
-            os.chroot(root)
         address = f"file:{quote(os.fsencode(path))}?mode=rw"
-        with contextlib.closing(sqlite3.connect(address, timeout=LOCK_SECONDS, uri=True)) as target:
+        with (
+            _inside(root) if root else contextlib.nullcontext(),
+            contextlib.closing(sqlite3.connect(address, timeout=LOCK_SECONDS, uri=True)) as target,
+        ):
             source.backup(target, progress=refuse_to_wait)
+
+
+@contextlib.contextmanager
+def _inside(root: str) -> Iterator[None]:
+    """Docker forbids a thread to have a root of its own.  But there, the only other thread waits for this."""
+    import ctypes
+
+    if ctypes.CDLL(None).unshare(_CLONE_FS) and threading.active_count() > 2:
+        raise NotRewound("the service's file system cannot be entered")
+    with opened("/", os.O_DIRECTORY) as outside:
+        os.chroot(root)
+        try:
+            yield
+        finally:
+            os.fchdir(outside)
+            os.chroot(".")
 
 
 def _copy(database: str, copy: str) -> None:

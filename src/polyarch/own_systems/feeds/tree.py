@@ -6,6 +6,7 @@ import contextlib
 import hashlib
 import json
 import os
+import re
 import sqlite3
 import stat
 import time
@@ -17,6 +18,7 @@ from polyarch.own_systems.feeds.folders import (
     MOST_FILES,
     Folder,
     Stamp,
+    has_writer,
     hides_originals,
     opened,
     parents_of,
@@ -61,8 +63,17 @@ class Entry(NamedTuple):
 class Tree:
     """What a folder held at the latest look."""
 
-    def __init__(self, folder: Folder, contents: Contents, history: History[tuple[str, str, Entry]]) -> None:
+    def __init__(
+        self,
+        folder: Folder,
+        contents: Contents,
+        history: History[tuple[str, str, Entry]],
+        *,
+        is_opaque: bool = False,
+    ) -> None:
         self.folder, self.contents, self.history = folder, contents, history
+        self.is_opaque = is_opaque
+        """Whether it belongs to a store.  All its files are then put back, and none is compared."""
         self.listing = Listing(folder)
         self.entries: dict[str, Entry] = {}
         self.databases: dict[str, Database] = {}
@@ -86,6 +97,9 @@ class Tree:
             self.stale = changed
             return []
         self.stale = {name for name in changed & stamps.keys() if stamps[name].changed > now - _TICK}
+        if self.is_opaque:  # a write through a memory map leaves the stamp as it is
+            files = (name for name, stamp in stamps.items() if stat.S_ISREG(stamp.mode))
+            changed |= {name for name in files if has_writer(self.folder.path + name)}
         changed |= {name.rpartition("-")[0] for name in changed if name.endswith(JOURNALS)} & stamps.keys()
         for name in sorted(changed & stamps.keys()) if self.folder.lower else ():
             changed.update(self._take_originals(name))
@@ -98,7 +112,7 @@ class Tree:
                     self.set(name, entry)
                     rows += found
         was_first, self.is_first = self.is_first, False
-        return [] if was_first else rows
+        return [] if was_first or self.is_opaque else rows
 
     def _is_companion(self, name: str) -> bool:
         database = name.rpartition("-")[0]
@@ -116,11 +130,13 @@ class Tree:
 
     def counts(self, name: str) -> bool:
         """Whether an entry is the application's data even if it is not a database."""
-        return self.folder.show(name).startswith(self.folder.volume)
+        folder, shown = self.folder, self.folder.show(name)
+        is_scratch = folder.scratch and re.match(folder.scratch, shown)
+        return self.is_opaque or (shown.startswith(folder.volume) and not is_scratch)
 
     def server_of(self, name: str) -> str:
         """The product to whose data directory an entry belongs, if any."""
-        for path in (name, *parents_of(name)):
+        for path in () if self.is_opaque else (name, *parents_of(name)):
             if product := _SERVER_FILES.get(path.rpartition("/")[2]):
                 return product
             for marker, product in _SERVER_FOLDERS.items():

@@ -32,7 +32,7 @@ def restore(tree: Tree, versions: Mapping[str, Entry | None]) -> list[str]:
 def _is_data(tree: Tree, name: str, entry: Entry | None) -> bool:
     """A log is not data: a text that has only ever grown, and that its writer keeps open."""
     now = tree.entries.get(name)
-    if (now and now.is_database) or (entry and entry.is_database):
+    if tree.is_opaque or (now and now.is_database) or (entry and entry.is_database):
         return True
     if not tree.counts(name) or index_of(name):
         return False

@@ -50,13 +50,18 @@ _SIGNS = {
         "rabbitmq-diagnostics|rabbitmqctl",
     ),
 }
-_GO_BETWEEN = re.compile(r"bouncer|pool|proxy|router|sentinel|exporter|backup")
+_GO_BETWEEN = re.compile(r"bouncer|pool|pgcat|odyssey|socat|envoy|proxy|router|sentinel|exporter|backup")
+
+
+def is_go_between(name: str) -> bool:
+    """Whether an image or a program is named like something that stands before a store, or beside it."""
+    return _GO_BETWEEN.search(short_name(name)) is not None
 
 
 def store_among(name: str, definitions: Mapping[str, Definition]) -> str:
     """The product that one of a project's services is; empty if the signs are too few."""
     image = definitions[name].get("image", "")
-    if is_side_tool(image) or _GO_BETWEEN.search(short_name(image)):
+    if is_side_tool(image) or is_go_between(image):
         return ""
     return next((product for product, signs in _SIGNS.items() if _fits(signs, name, definitions)), "")
 

@@ -37,6 +37,7 @@ from polyarch.runtimes.supervise.permissions import remedy
 class Lab(Commander):
     """A laboratory in a separate process, which ends with the janitor's run."""
 
+    has_operations = True
     mode: str
     """``namespaces``, or ``ports`` if namespaces are not permitted."""
     restriction = ""
@@ -156,13 +157,17 @@ class Lab(Commander):
         """Run a one-off service to its end."""
         return msgspec.convert(await self.ask("run_task", process=process), Ended)
 
-    async def written(self, services: Sequence[str], *, in_full: bool = False) -> Any:
+    async def written(
+        self, services: Sequence[str], stores: Sequence[str] = (), *, in_full: bool = False
+    ) -> Any:
         """What has changed in the files of these services since the last call."""
-        return await self.ask("written", services=services, in_full=in_full)
+        return await self.ask("written", services=services, stores=stores, in_full=in_full)
 
-    async def rewind_files(self, state: int, products: Sequence[str], below: str = "") -> Any:
+    async def rewind_files(
+        self, state: int, products: Sequence[str], below: str = "", stopped: Sequence[str] = ()
+    ) -> Any:
         """Put the files back into a state that ``written`` has named (``Files.rewind``)."""
-        return await self.ask("rewind_files", state=state, products=products, below=below)
+        return await self.ask("rewind_files", state=state, products=products, below=below, stopped=stopped)
 
     async def transactions(self, process: str, order: dict[str, Any]) -> Any:
         """Watch and strike a process's transactions in SQLite (``transactions/tracer.py``)."""

@@ -36,15 +36,17 @@ class Data:
             if folder.root != "/" and not f"{folder.path}/".startswith(shared):
                 yield from (os.path.join(folder.path, name) for name, _ in folder.files() if name)
 
-    async def do_written(self, services: list[str], in_full: bool) -> object:
+    async def do_written(self, services: list[str], stores: list[str], in_full: bool) -> object:
         folders = written_folders(self.disks, self.description, services)
-        return await asyncio.to_thread(self.files.changes, folders, in_full=in_full)
+        return await asyncio.to_thread(self.files.changes, folders, stores, in_full=in_full)
 
     async def do_transactions(self, process: str, told: dict[str, Any]) -> object:
         return await asyncio.to_thread(self.tracers.ask, self.instances[process], told)
 
-    async def do_rewind_files(self, state: int, products: list[str], below: str) -> object:
-        return await asyncio.to_thread(self.files.rewind, state, products, below)
+    async def do_rewind_files(
+        self, state: int, products: list[str], below: str, stopped: list[str]
+    ) -> object:
+        return await asyncio.to_thread(self.files.rewind, state, products, below, stopped)
 
     async def do_why_shared(self, process: str, port: int) -> str:
         instance, has_ways_out = self.instances[process], bool(self.description.outside)

@@ -33,6 +33,8 @@ class Sandbox(Protocol):
     """Its ``logs`` name the folder in which each process's log is kept, such as ``users-0.log``."""
     limits: tuple[str, ...]
     """What this sandbox does differently from the user's deployment, as sentences for the user."""
+    has_operations: bool
+    """Whether it runs on a single machine, and so also offers ``Operations``."""
 
     @property
     def queues(self) -> set[str]:

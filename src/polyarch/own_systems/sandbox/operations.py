@@ -12,7 +12,10 @@ from polyarch.own_systems.sandbox.messages import Ended
 from polyarch.runtimes.links.ledger import told
 from polyarch.runtimes.links.wires import Wires
 
-SERVERS = "postgres|postmaster|mysqld|mariadbd|mongod|(redis|valkey|keydb)-server"
+SERVERS = (
+    "postgres|postmaster|mysqld|mariadbd|mongod|(redis|valkey|keydb)-server|meilisearch|minio(?!.* gateway)"
+    r"|java .*\borg\.(elastic|open)search\.bootstrap\.\w+"
+)
 """A pattern for the programs that hold a store's data themselves, unlike a proxy."""
 FORWARDED = "its port may lead to a server outside the run"
 
@@ -69,10 +72,15 @@ class Operations(Protocol):
     async def run_task(self, process: str) -> Ended:
         """Run a one-off service to its end, whether or not it has run before."""
 
-    async def written(self, services: Sequence[str], *, in_full: bool = False) -> Any:
-        """What has changed in the files of these services since the last call (``Files.changes``)."""
+    async def written(
+        self, services: Sequence[str], stores: Sequence[str] = (), *, in_full: bool = False
+    ) -> Any:
+        """What has changed in the files of these services since the last call (``Files.changes``).
+        ``stores``: those of them whose files are only to be put back."""
 
-    async def rewind_files(self, state: int, products: Sequence[str], below: str = "") -> Any:
+    async def rewind_files(
+        self, state: int, products: Sequence[str], below: str = "", stopped: Sequence[str] = ()
+    ) -> Any:
         """Put the files back into a state that ``written`` has named (``Files.rewind``)."""
 
     async def transactions(self, process: str, order: dict[str, Any]) -> Any:

@@ -64,6 +64,8 @@ class RemoteLab(Lab):
 class Labs(Lab):
     """The laboratories of all machines.  The processes of a lost machine stay down."""
 
+    has_operations = False
+
     def __init__(self, home: Station, on: Mapping[str, RemoteMachine]) -> None:
         """``on``: the machine of each process."""
         super().__init__()

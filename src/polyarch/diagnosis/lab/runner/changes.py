@@ -5,10 +5,11 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections import Counter
-from collections.abc import Coroutine, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Coroutine, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple, TypeVar
 
 from polyarch.diagnosis.lab.stores import Stores
+from polyarch.own_systems.description import UNKNOWN_STORE
 from polyarch.own_systems.feeds.feed import WAITING, Change, Conflict, Difference, Feed, Place, Position
 from polyarch.own_systems.feeds.folders import index_of
 from polyarch.own_systems.feeds.history import NotRewound
@@ -66,7 +67,7 @@ class _Queues(Feed):
 
 
 class _Volumes(Feed):
-    """The files of the user's own programs."""
+    """The files of the user's own programs, and of the stores that cannot be read."""
 
     def __init__(self, stores: Stores) -> None:
         super().__init__("")
@@ -84,7 +85,8 @@ class _Volumes(Feed):
         if subject.operations is None:
             raise ComponentError("they are on other machines")
         own = [name for name in subject.parts if not subject.services[name].what]
-        found: Mapping[str, Any] = await subject.operations.written(own, in_full=in_full)
+        stores = [name for name in subject.parts if subject.services[name].what == UNKNOWN_STORE]
+        found: Mapping[str, Any] = await subject.operations.written([*own, *stores], stores, in_full=in_full)
         for change in (Change(*one) for one in found["changes"]):
             if index := index_of(change.table):
                 self.indexes.add(index)
@@ -108,9 +110,27 @@ class _Volumes(Feed):
             raise NotRewound(self.why_shared)
         products = [service.what for service in self.subject.services.values()]
         found = await self.subject.operations.rewind_files(position.state, products, below)
+        if stores := found.get("running"):
+            async with self._stopped(stores):
+                await self.look()
+                found = await self.subject.operations.rewind_files(position.state, products, below, stores)
         self.state = found["state"]
+        if found.get("running"):
+            raise Conflict
         if found["failures"]:
             raise NotRewound(found["failures"][0])
+
+    @contextlib.asynccontextmanager
+    async def _stopped(self, stores: Sequence[str]) -> AsyncIterator[None]:
+        """A store has its files open, and more in its memory, so it must begin anew with them."""
+        subject = self.subject
+        assert subject.operations is not None
+        processes = [f"{name}-{n}" for name in stores for n in range(subject.services[name].replicas)]
+        await asyncio.gather(*(subject.operations.stop(process, 0.0) for process in processes))
+        try:
+            yield
+        finally:
+            await asyncio.gather(*map(subject.sandbox.start, processes))
 
 
 class Changes:

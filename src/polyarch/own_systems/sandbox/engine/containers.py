@@ -72,6 +72,7 @@ class Containers(Boundary, Spares):
     """A sandbox (``interface.Sandbox``) on a container engine."""
 
     limits: tuple[str, ...] = ()
+    has_operations = True
 
     def __init__(self, janitor: Janitor, description: Description) -> None:
         self.janitor, self.description = janitor, description
@@ -456,17 +457,21 @@ class Containers(Boundary, Spares):
         with contextlib.suppress(TimeoutError):
             await asyncio.wait_for(container.down.wait(), _PATIENCE if signum == signal.SIGKILL else 0.0)
 
-    async def written(self, services: Sequence[str], *, in_full: bool = False) -> Any:
-        """What has changed in the volumes of these services since the last call."""
+    async def written(
+        self, services: Sequence[str], stores: Sequence[str] = (), *, in_full: bool = False
+    ) -> Any:
+        """What has changed in the files of these services since the last call."""
         if self._written is None:
             theirs = [one for one in self.containers.values() if one.service.name in services]
             self._written = await asyncio.to_thread(Written, self.client, theirs, self._ours)
-        return await asyncio.to_thread(self._written.changes, in_full=in_full)
+        return await asyncio.to_thread(self._written.changes, stores, in_full=in_full)
 
-    async def rewind_files(self, state: int, products: Sequence[str], below: str = "") -> Any:
+    async def rewind_files(
+        self, state: int, products: Sequence[str], below: str = "", stopped: Sequence[str] = ()
+    ) -> Any:
         """Put the files back into a state that ``written`` has named (``Files.rewind``)."""
         assert self._written is not None
-        return await asyncio.to_thread(self._written.rewind, state, products, below)
+        return await asyncio.to_thread(self._written.rewind, state, products, below, stopped)
 
     async def transactions(self, process: str, order: dict[str, Any]) -> Any:
         """Watch and strike a process's transactions in SQLite (``transactions/tracer.py``)."""

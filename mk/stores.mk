@@ -1,0 +1,17 @@
+# make stores-test: search engines and an object store, which are conda-forge's, and stores without a known name.
+FOR_STORES := .venv-stores
+
+.PHONY: stores-test stores-docker
+stores-test: $(INSTALLED_DEV) $(FOR_STORES)/.installed ## Meilisearch, MinIO, OpenSearch, and unknown stores
+	PATH="$(CURDIR)/$(BIN):$$PATH:/usr/sbin:$(CURDIR)/$(FOR_STORES)/bin" $(BIN)/python -m pytest -m systems \
+		tests/systems/test_search_and_objects.py tests/systems/test_stores_without_names.py
+
+stores-docker: $(INSTALLED_DEV) $(FOR_STORES)/.installed .venv-engine/.installed-docker ## Such stores on a private engine; needs root
+	$(ON_ENGINE) sh -c 'python tests/engine/images.py && PATH="$$PATH:$(CURDIR)/$(FOR_STORES)/bin" \
+		python -m pytest -m docker tests/engine/test_stores_in_containers.py'
+
+$(FOR_STORES)/.installed:
+	@test -n "$(CONDA)" || { echo "polyarch: these stores need micromamba or conda" >&2; exit 1; }
+	$(CONDA) create --yes --quiet --prefix $(CURDIR)/$(FOR_STORES) --override-channels --channel conda-forge \
+		meilisearch minio-server opensearch >/dev/null
+	@touch $@

@@ -1,0 +1,44 @@
+"""The project ``stores``: an application that saves notes in some store, with a bug and its twin."""
+
+import json
+import shutil
+from pathlib import Path
+
+import polyarch as pa
+
+PROJECT = Path(__file__).with_name("systems") / "projects/stores"
+
+
+def project(folder, kind, url, store):
+    """Returns the folder of a copy, in which the service ``store`` has this definition."""
+    folder = shutil.copytree(PROJECT, folder / "notes")
+    web = {
+        "image": "python:3-slim",
+        "working_dir": "/app",
+        "command": "python3 app.py",
+        "volumes": [".:/app:ro"],
+        "environment": {"STORE": kind, "STORE_URL": url},
+        "ports": ["8000"],
+        "depends_on": ["store"],
+    }
+    model = {"services": {"web": web, "store": store}, "volumes": {"data": {}}}
+    (folder / "compose.yaml").write_text(json.dumps(model))
+    return folder
+
+
+def check_bug_and_twin(folder, on, product):
+    """A lost reply doubles the careless note, and the careful one is cleared."""
+    tests = f"python3 {folder}/use.py careless careful"
+    found = pa.break_(folder, on=on, tests=tests, fault_kinds=["mute"], workers=1)
+    outcomes = {one.request: one.calls[-1].struck[0].outcome for one in found.calls.requests}
+    assert outcomes == {"POST /careless": "twice", "POST /careful": "once"}, found.text()
+    assert not found.calls.gaps, found.text()
+    assert {part.name: part.what for part in found.parts} == {"web": "", "store": product}
+    return found
+
+
+def check_one_instance(folder, on):
+    """A second instance of the store would die on its lock, or know no notes."""
+    tests = f"python3 {folder}/use.py careful notes careful notes"
+    found = pa.break_(folder, on=on, tests=tests, as_="replicas")
+    assert [one.works for one in found.moves] == ["yes"], found.text()
