@@ -37,7 +37,8 @@ def test_an_upload_outside_a_volume_is_compared(tmp_path):
 
 def test_files_outside_a_volume_are_rewound_across_restarts(tmp_path, tmp_path_factory):
     real = tmp_path_factory.mktemp("real")
-    sql = "python -Sc 'import sqlite3, sys; print(*sqlite3.connect(\"/tmp/db\", 5, 0, None).execute(sys.argv[1]))'"
+    connection = 'sqlite3.connect("/tmp/db", isolation_level=None)'
+    sql = f"python -Sc 'import sqlite3, sys; print(*{connection}.execute(sys.argv[1]))'"
     steps = [
         "mkdir -p /srv/up /tmp/uploads; echo a > /srv/up/a; echo b > /tmp/uploads/b; chown 999 /srv/up/a",
         f"{sql} 'INSERT INTO t VALUES (1)'; rm /srv/old; ln -s /real /srv/link",
