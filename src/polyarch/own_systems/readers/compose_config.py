@@ -103,13 +103,16 @@ def _words(line: str) -> list[str] | None:
 
 
 def _ranges(ports: Sequence[Mapping[str, Any]]) -> list[str]:
-    """The containers' ports, which Compose lists one by one, joined into ranges."""
-    found: list[tuple[int, int, str]] = []
+    """The ports, which Compose lists one by one.  Unless the machine's is given, they form ranges."""
+    found: list[tuple[int, int, str, str]] = []
     for port in ports:
         number, protocol = port["target"], port.get("protocol", "tcp")
-        is_next = bool(found) and found[-1][1:] == (number - 1, protocol)
-        found.append((found.pop()[0] if is_next else number, number, protocol))
-    return [f"{first}{f'-{last}' * (last > first)}/{protocol}" for first, last, protocol in found]
+        outer = f"{port['published']}:" if port.get("published") else ""
+        is_next = bool(found) and not outer and found[-1][1:] == (number - 1, protocol, "")
+        found.append((found.pop()[0] if is_next else number, number, protocol, outer))
+    return [
+        f"{outer}{first}{f'-{last}' * (last > first)}/{protocol}" for first, last, protocol, outer in found
+    ]
 
 
 def _counterpart(entry: Any, ours: Any, key: str) -> Any:
