@@ -1,6 +1,8 @@
 """The hooks name the line at which a program waits, and leave the program as it is."""
 
 import asyncio
+import base64
+import json
 import os
 import shutil
 import signal
@@ -90,10 +92,36 @@ def asked(environment):
 
 @pytest.mark.parametrize("name", PROGRAMS)
 def test_the_line_of_a_held_call_is_named(name, tmp_path):
+    (tmp_path / name).write_text(PROGRAMS[name])
+    lines = lines_of_the_call(name, tmp_path)
+    assert lines[0].file == name
+    assert lines[0].source.endswith("the call")
+
+
+@pytest.mark.parametrize("how", ["beside", "without sources", "loader"])
+def test_a_line_of_typescript_is_found_through_its_source_map(how, tmp_path):
+    (tmp_path / "src").mkdir()
+    (tmp_path / "src/shop.ts").write_text(f"interface Order {{\n  id: number;\n}}\n{PROGRAMS['pooled.js']}")
+    source = {"beside": "src/shop.ts", "without sources": "/build/src/shop.ts", "loader": "shop.ts"}[how]
+    text = json.dumps(
+        {"version": 3, "sources": [source], "names": [], "mappings": "AAGA;AACA;AACA;AACA;AACA"}
+    )
+    (tmp_path / "shop.js.map").write_text(text)
+    script = PROGRAMS["pooled.js"] + "//# sourceMappingURL="
+    if how == "loader":  # as ts-node does it
+        script += f"data:application/json;charset=utf-8;base64,{base64.b64encode(text.encode()).decode()}"
+        hook = f"(module, file) => module._compile({json.dumps(script)}, file)"
+        (tmp_path / "shop.js").write_text(f"require.extensions['.ts'] = {hook}; require('./src/shop.ts')")
+    else:
+        (tmp_path / "shop.js").write_text(f"{script}shop.js.map")
+    first = lines_of_the_call("shop.js", tmp_path)[0]
+    assert (first.file, first.line, first.source[-8:]) == ("src/shop.ts", 7, "the call")
+
+
+def lines_of_the_call(name, tmp_path):
     program = shutil.which({".js": "node", ".rb": "ruby", ".py": sys.executable}[name[-3:]])
     if not program:
         pytest.skip(f"the interpreter for {name} is not installed")
-    (tmp_path / name).write_text(PROGRAMS[name])
     environment = hooked(tmp_path)
     with socket.create_server(("127.0.0.1", 0)) as server:
         server.settimeout(20)
@@ -113,8 +141,7 @@ def test_the_line_of_a_held_call_is_named(name, tmp_path):
         finally:
             process.kill()
             process.wait()
-    assert lines[0].file == name
-    assert lines[0].source.endswith("the call")
+    return lines
 
 
 @pytest.mark.parametrize("own", ["sitecustomize.py", "other.py"])

@@ -19,7 +19,7 @@ from polyarch.own_systems.project_files import entries_below
 from polyarch.own_systems.stacks import dumps
 from polyarch.own_systems.stacks.asking import Frame, Stack
 from polyarch.own_systems.stacks.hooks import SUFFIXES
-from polyarch.own_systems.stacks.packages import function_of, modules_in, source_of
+from polyarch.own_systems.stacks.packages import closest_to, function_of, modules_in, source_of
 
 Lines = tuple[Location, ...]
 """The project's frames of a stack, the innermost first."""
@@ -71,11 +71,12 @@ class Sources:
 
     def _location(self, service: Service, frame: Frame) -> Location | None:
         equal, named = {}, self._named[Path(frame.path).name]
-        compiled = source_of(frame, named, self.modules) if frame.package else None
+        is_compiled = bool(frame.package) or frame.checksum is None
+        compiled = source_of(frame, named, self.modules) if frame.package else closest_to(frame, named)
         for file in named:
             with contextlib.suppress(OSError):
                 content = file.read_bytes()
-                if file == compiled if frame.package else zlib.crc32(content) == frame.checksum:
+                if file == compiled if is_compiled else zlib.crc32(content) == frame.checksum:
                     equal[file] = content.splitlines()
         file = next(iter(equal)) if len(equal) == 1 else service.here(frame.path)
         if not 0 < frame.line <= len(equal.get(file, ())):

@@ -48,8 +48,8 @@ class Frame(NamedTuple):
     path: str
     line: int
     function: str
-    checksum: int
-    """The CRC-32 of the whole file."""
+    checksum: int | None
+    """The CRC-32 of the whole file; None if a source map names it, and the service does not have it."""
     package: str = ""
     """In a compiled program, which has no checksums."""
 

@@ -14,7 +14,7 @@ from polyarch.own_systems.description import Description, Service
 from polyarch.own_systems.project_files import entries_below
 
 PYTHON, NODE, RUBY = "/.polyarch-stacks.zip", "/.polyarch-stacks.cjs", "/.polyarch-stacks.rb"
-SUFFIXES = (".py", ".js", ".cjs", ".mjs", ".rb", ".ru")
+SUFFIXES = (".py", ".js", ".cjs", ".mjs", ".ts", ".mts", ".cts", ".tsx", ".rb", ".ru")
 """Those of the files whose lines a hook can name."""
 FOLDER = "POLYARCH_STACKS"
 """The variable that names the folder for questions and answers.  A service that sets it gets no hooks."""

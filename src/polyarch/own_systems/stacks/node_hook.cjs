@@ -7,6 +7,7 @@ const DEPTH = 100; // an ORM puts dozens of frames between the project and the s
 // A socket serves many calls, so its callbacks must not inherit the line that opened it.
 const STEPS = new Set(["PROMISE", "TickObject", "Microtask", "Immediate", "Timeout"]);
 const folder = process.env.POLYARCH_STACKS;
+const mapUrls = new Map(), maps = new Map(); // by the path of a script
 const plainLoader = require.extensions && require.extensions[".js"];
 
 function quietly(work) {
@@ -36,7 +37,7 @@ function ownFrames(isPromise) {
   const own = sites.filter((site) => !site.getFileName().includes("/node_modules/"));
   return {
     isDirect: own.some((site) => !site.isAsync()),
-    frames: own.map((site) => [site.getFileName(), site.getLineNumber(), site.getFunctionName() || ""]),
+    frames: own.map((site) => [site.getFileName(), site.getLineNumber(), site.getFunctionName() || "", site.getColumnNumber()]),
   };
 }
 
@@ -49,8 +50,47 @@ function crc32(bytes) {
   return ~sum >>> 0;
 }
 
+function pathOf(name) {
+  return name.startsWith("file:") ? require("url").fileURLToPath(name) : name;
+}
+
+// Only the debugger knows the source maps of scripts that a loader such as ts-node has compiled.
+function listScripts() {
+  const session = new (require("inspector").Session)();
+  session.connect();
+  session.on("Debugger.scriptParsed", ({ params }) => quietly(() => mapUrls.set(pathOf(params.url), params.sourceMapURL)));
+  session.post("Debugger.enable");
+  session.disconnect();
+}
+
+function readMap(path) {
+  if (!mapUrls.has(path)) listScripts();
+  if (!mapUrls.get(path)) return undefined;
+  const { pathToFileURL } = require("url"), url = new URL(mapUrls.get(path), pathToFileURL(path));
+  const isInline = url.protocol === "data:";
+  const text = isInline ? Buffer.from(url.pathname.split(",").pop(), "base64") : require("fs").readFileSync(url);
+  const payload = JSON.parse(text);
+  return { payload, base: isInline ? pathToFileURL(path) : url, entries: new (require("module").SourceMap)(payload) };
+}
+
+// The frame in the source from which its script was compiled. Null: it is in a bundled library.
+function original(path, frame) {
+  if (!maps.has(path)) maps.set(path, quietly(() => readMap(path)));
+  if (!maps.get(path)) return undefined;
+  const fs = require("fs"), { payload, base, entries } = maps.get(path);
+  const entry = entries.findEntry(frame[1] - 1, frame[3] - 1), name = entry.originalSource;
+  if (entry.generatedLine !== frame[1] - 1 || !name || name.includes("node_modules/")) return null;
+  const root = payload.sourceRoot ? payload.sourceRoot.replace(/\/?$/, "/") : "";
+  const source = decodeURIComponent(new URL(root + name, base).pathname);
+  const embedded = (payload.sourcesContent || [])[payload.sources.indexOf(name)];
+  const content = embedded ? Buffer.from(embedded) : quietly(() => fs.readFileSync(source));
+  if (!embedded && content && fs.statSync(source).mtimeMs > fs.statSync(path).mtimeMs) return null; // a stale build
+  return [source, entry.originalLine + 1, frame[2], content ? crc32(content) : null];
+}
+
 function described(frame) {
-  const path = frame[0].startsWith("file:") ? require("url").fileURLToPath(frame[0]) : frame[0];
+  const path = pathOf(frame[0]), mapped = original(path, frame);
+  if (mapped !== undefined) return mapped;
   // Code that is compiled as it is loaded has other line numbers than its file.
   const hasLoader = /--(experimental-)?loader|--import/.test(`${process.execArgv} ${process.env.NODE_OPTIONS}`);
   if (!/\.[cm]?js$/.test(path) || hasLoader || require.extensions[".js"] !== plainLoader) return undefined;

@@ -24,8 +24,13 @@ def modules_in(files: Iterable[Path]) -> dict[Path, str]:
 def source_of(frame: Frame, files: Sequence[Path], modules: dict[Path, str]) -> Path | None:
     """``files``: those with its name.  Several programs may each have a ``main.go``."""
     own = [file for file in files if _package_of(file, modules) == frame.package and _defines(file, frame)]
-    shared = {file: _shared_ending(file, Path(frame.path)) for file in own}
-    best = [file for file in own if shared[file] == max(shared.values())]
+    return closest_to(frame, own)
+
+
+def closest_to(frame: Frame, files: Sequence[Path]) -> Path | None:
+    """The only one of these files whose path ends most like the frame's."""
+    shared = {file: _shared_ending(file, Path(frame.path)) for file in files}
+    best = [file for file in files if shared[file] == max(shared.values())]
     return best[0] if len(best) == 1 else None
 
 
