@@ -142,6 +142,33 @@ def test_every_service_that_does_not_start_is_listed_and_its_logs_are_kept(tmp_p
     assert (tmp_path / "logs/crashing-0-files/tmp_error.log").read_text() == "the cause\n"
 
 
+FORKING = """import os, socket, sys, time
+server = socket.create_server(("", 8000))
+if os.fork():
+    os.wait()
+    sys.exit(3)
+while time.process_time() < 1.5:
+    pass
+import shop
+"""
+
+
+def test_a_start_that_fails_behind_a_port_or_a_watcher_is_reported_without_waiting_for_others(tmp_path):
+    text = f"""services:
+  web: {{{MOUNTED.replace("probe.py", "forking.py")}, ports: ["8000"]}}
+  watched:
+    image: busybox
+    command: [sh, -c, "echo 'Error: no module'; echo app crashed - waiting for file changes; sleep 999"]
+    ports: ["3000"]
+  patient: {{image: busybox, command: sleep 999, ports: ["4000"]}}
+"""
+    code, _, err = polyarch("run", project(tmp_path, text, forking_py=FORKING), "--on", "docker")
+    web, watched = err.split("\n  - ")[1:]  # the third would be given up only after a minute
+    assert code == 2
+    assert "web ended with status 3 (ModuleNotFoundError: No module named 'shop')" in web
+    assert "watched has crashed, and waits for an edit (Error: no module)" in watched
+
+
 def test_what_compose_would_leave_running_is_examined_with_notes(tmp_path):
     text = """x-asking: &asking {command: sh -c 'nc slow 80 -e true && exec httpd -f'}
 services:

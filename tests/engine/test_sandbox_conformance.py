@@ -10,10 +10,11 @@ import time
 from pathlib import Path
 
 import pytest
-from running import Running, project
+from running import MOUNTED, Running, project
 
 from polyarch.own_systems.sandbox.engine import hub_client
 from polyarch.own_systems.sandbox.messages import Rule
+from rewinding import require
 
 SANDBOXES = [
     pytest.param("local", marks=pytest.mark.local),
@@ -166,3 +167,23 @@ def test_a_listed_external_service_is_reached_and_can_be_cut_off(system):
 
 def test_logs_have_a_place_that_outlives_the_run(system):
     assert not Path(system.sandbox.description.logs).is_relative_to(system.janitor.folder)
+
+
+@pytest.mark.parametrize("sandbox", SANDBOXES[:2])
+def test_a_store_listens_before_a_program_that_connects_only_once(request, tmp_path, sandbox):
+    if sandbox == "local":
+        request.getfixturevalue("namespaces")
+        require("redis-server")
+    text = f"""services:
+  web: {{{MOUNTED.replace("probe.py", "once.py")}, ports: ["8000"], depends_on: [db]}}
+  db:
+    image: redis:7
+    command: [sh, -c, "sleep 1.5; exec redis-server --protected-mode no"]
+    expose: ["6379"]
+"""
+    once = """import http.server, socket
+error = socket.socket().connect_ex(("db", 6379))
+http.server.HTTPServer(("", 8001 if error else 8000), None).serve_forever()
+"""
+    with Running(project(tmp_path, text, once_py=once), engine=sandbox == "engine") as system:
+        assert system.started["web-0"].ports == (8000,)

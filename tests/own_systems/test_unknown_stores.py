@@ -63,9 +63,7 @@ def test_a_store_that_keeps_its_files_in_a_folder_is_not_doubled(tmp_path, sourc
         {"type": "bind", "source": str(tmp_path / source), "target": "/mounted"},
         *fields.get("volumes", ()),
     ]
-    found = project(
-        tmp_path, {"image": "typesense/typesense", **fields, "volumes": mounts}, "http://db:7700"
-    )
+    found = project(tmp_path, {"image": "typesense/typesense", **fields, "volumes": mounts}, "http://db:7700")
     assert programs_in(found, "web") == (["web", "db"] if is_doubled else ["web"])
 
 

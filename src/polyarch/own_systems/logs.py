@@ -15,6 +15,7 @@ from polyarch.core.printable import printable
 
 _KEPT = 20
 """Number of runs whose logs stay in the cache."""
+_REPEATS = 5
 _DAY = 86_400.0
 _COMPLAINT = re.compile(r"\b(\w*Error|\w*Exception|ERROR|FATAL|panic|fatal|error)\b( \[\w+\])?:")
 _FRAME = re.compile(
@@ -23,6 +24,11 @@ _FRAME = re.compile(
     r"|.*\] Aborting$|[\w./*()-]+\(.*\)$"
 )
 """Lines of a traceback that contain a location, or a flag of an error, and not the error itself."""
+_GIVEN_UP = re.compile(
+    r"app crashed - waiting for file changes|Failed running '.*'"
+    r"|Found [1-9]\d* errors?\. Watching for file changes"
+)
+"""What nodemon, ``node --watch`` and ``tsc --watch`` say when their program will not start."""
 
 
 def log_folder(project: str, chosen: str = "") -> Path:
@@ -52,7 +58,7 @@ def with_logs(message: str, folder: Path | str) -> str:
 def cause_in(log: str) -> str:
     """The line of a log that most likely explains why its program ended; empty if the log is."""
     lines = [line.strip() for line in _without_dumps(log) if line.strip()]
-    recent = [line for line in lines if not _FRAME.match(line)][-60:]
+    recent = [line for line in lines if not _FRAME.match(line) and not _GIVEN_UP.search(line)][-60:]
     telling = [line for line in recent if _COMPLAINT.search(line)] or [
         line for line in recent if "error" in line.lower()
     ]
@@ -69,6 +75,20 @@ def _without_dumps(log: str) -> Iterator[str]:
         ):
             yield line
         in_dump = in_dump or (line.endswith(" {") and line.lstrip().startswith("at "))
+
+
+def has_given_up(log: str) -> bool:
+    """Whether a log ends with a file watcher that has outlived its program, and waits for an edit."""
+    return _GIVEN_UP.search("".join(log.rstrip().splitlines()[-1:])) is not None
+
+
+def lacking_program(log: str) -> str:
+    """The program that a script keeps calling in vain, as it does while it waits for a database."""
+    last = log.splitlines()[-_REPEATS:]
+    found = (
+        len(last) == _REPEATS and len({*last}) == 1 and re.search(r"(\S+): (command )?not found$", last[0])
+    )
+    return printable(found[1]) if found else ""
 
 
 def complains(line: str) -> bool:

@@ -139,3 +139,22 @@ sys.exit(3)"""
     with pytest.raises(ComponentError, match=rf"compose.yaml:3: web {ending} \(KeyError: SECRET_KEY\)"):
         here.run(lab.start("web-0"))
     here.run(lab.close())
+
+
+def test_a_program_that_has_crashed_under_a_file_watcher_does_not_start(here: Here, tmp_path):
+    watcher = """import time
+print('Error: no module')
+print('[nodemon] app crashed - waiting for file changes before starting...', flush=True)
+time.sleep(999)"""
+    lab = here.open("watcher", script("web", watcher, **at(3)), logs=str(tmp_path))
+    with pytest.raises(ComponentError, match=r"web has crashed, and waits for an edit \(Error: no module\)"):
+        here.run(lab.start("web-0"))
+    here.run(lab.close())
+
+
+def test_a_script_that_waits_with_a_missing_program_does_not_start(here: Here, tmp_path):
+    waits = "import os; os.system('while ! netkitten -z db 5432; do sleep 0.1; done')"
+    lab = here.open("missing", script("web", waits, **at(3)), logs=str(tmp_path))
+    with pytest.raises(ComponentError, match=r"web keeps calling netkitten \(it is not on this machine"):
+        here.run(lab.start("web-0"))
+    here.run(lab.close())

@@ -6,7 +6,7 @@ import importlib
 import itertools
 import pkgutil
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 
 from polyarch.own_systems.description import Service
 from polyarch.own_systems.products import catalogue, short_name
@@ -28,6 +28,22 @@ _NAMED = {name: product.name for product in PRODUCTS for name in (*product.image
 def product_of(image: str, command: Sequence[str] = ()) -> str:
     """``Redis``, ``PostgreSQL``, …; empty for anything else, such as the user's own program."""
     return next((_NAMED[name] for name in map(short_name, (*command[:1], image)) if name in _NAMED), "")
+
+
+def early_stores(services: Collection[Service]) -> list[str]:
+    """The stores that must listen before the services which depend on them first start.  On the user's own
+    volumes they start at once, but a run's are empty, and an application may try to connect only once."""
+    stores = {service.name: service for service in services if service.what in STORES}
+    awaited = {
+        name
+        for one in services
+        if one.name not in stores
+        for name, goal in one.needs.items()
+        if goal == "started"
+    }
+    # Kafka may listen only when a service outside its depends_on does.
+    early = [name for name, one in stores.items() if not (one.needs or one.completes or one.what == "Kafka")]
+    return early if awaited.intersection(early) else []
 
 
 def find_product(image: str) -> Callable[[Container], Program | None] | None:

@@ -18,7 +18,7 @@ import msgspec
 import psutil
 
 from polyarch.own_systems.description import Service
-from polyarch.own_systems.logs import cause_in, complains
+from polyarch.own_systems.logs import cause_in, complains, has_given_up, lacking_program
 from polyarch.own_systems.sandbox.allowance import Allowance
 from polyarch.own_systems.sandbox.messages import Ended, State
 from polyarch.own_systems.sandbox.networks import Ports
@@ -296,6 +296,7 @@ class Instance:
                 worked = ticks
                 if self.must_listen:
                     allowance.note(now - began, ticks / TICKS)
+                self._give_up_if_stuck(is_idle=now - quiet_since > QUIET)
             waits = not self.ports and now - quiet_since > (QUIET if self._seems_a_worker() else ALONE)
             if not self.ports and not waits and now - began > (QUIET if self.is_worker else ALONE):
                 waits = self.network.is_connected()  # it is already working
@@ -318,6 +319,13 @@ class Instance:
             said = self._cause_in(self.folder / _HEALTH) or "the check fails and prints nothing"
             raise self._obstacle("healthcheck", f"is unhealthy {late}", said)
         raise self._obstacle("", f"is not ready {late}")
+
+    def _give_up_if_stuck(self, *, is_idle: bool) -> None:
+        log = self._end_of(self.log)
+        if is_idle and has_given_up(log):
+            raise self._obstacle("", "has crashed, and waits for an edit")
+        if program := lacking_program(log):
+            raise self._obstacle("", f"keeps calling {program}", "it is not on this machine: install it")
 
     def ending(self) -> ComponentError:
         """The error of a process that has ended although it should serve."""
@@ -456,11 +464,14 @@ class Instance:
         """The line of its log that most likely explains why it ended."""
         return self._cause_in(self.log) or "it said nothing"
 
-    def _cause_in(self, file: Path) -> str:
-        said = ""
+    def _end_of(self, file: Path) -> str:
         with contextlib.suppress(OSError), file.open("rb") as log:
             log.seek(max(0, file.stat().st_size - KEPT))
-            said = cause_in(log.read().decode(errors="replace"))
+            return log.read().decode(errors="replace")
+        return ""
+
+    def _cause_in(self, file: Path) -> str:
+        said = cause_in(self._end_of(file))
         for name, address in self.others.items():  # these addresses mean nothing outside the laboratory
             said = re.sub(rf"\b{re.escape(address)}\b", name, said)
         return said[:300]

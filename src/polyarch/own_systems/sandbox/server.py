@@ -19,6 +19,7 @@ import msgspec
 from polyarch.own_systems.description import Description, ports_on_localhost, unpublished
 from polyarch.own_systems.feeds.files import Files
 from polyarch.own_systems.logs import with_logs
+from polyarch.own_systems.products.known import early_stores
 from polyarch.own_systems.sandbox.commands import obey, receive, send
 from polyarch.own_systems.sandbox.data import Data
 from polyarch.own_systems.sandbox.direct import DirectRoutes
@@ -253,9 +254,14 @@ class Laboratory(Routing, Data):
 
     async def wait_for(self, process: str, name: str, condition: str) -> None:
         """Wait until all processes of a service have reached the state that a dependent process requires."""
+        is_early = name in early_stores(self.services.values())
         for other in (i for i in self.instances.values() if i.service.name == name):
             if other.service.is_spare(other.name):
                 continue
+            while is_early and not (
+                other.ports or other.ready or other.asleep or other.failed or other.is_done
+            ):
+                await asyncio.sleep(0.01)
             while not (
                 other.was_started or other.asleep
                 if condition == "started"

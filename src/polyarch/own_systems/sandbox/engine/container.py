@@ -15,7 +15,7 @@ from typing import Any
 import msgspec
 
 from polyarch.own_systems.description import Inspection, Service, Volume
-from polyarch.own_systems.logs import cause_in
+from polyarch.own_systems.logs import cause_in, has_given_up
 from polyarch.own_systems.products.configuration import files_named_by
 from polyarch.own_systems.sandbox.engine.derive import Member
 from polyarch.own_systems.sandbox.engine.held import Activity, Attachment
@@ -147,6 +147,13 @@ class Container:
         """The core seconds that it has used; 0 if that is unknown."""
         return float((await self.hub.ask("used", containers={"": self.id})).get("", {}).get("cpu_s", 0.0))
 
+    async def has_workers(self) -> bool:
+        """Whether some of its processes are forks of another."""
+        with contextlib.suppress(OSError):  # it has just ended
+            rows = (await asyncio.to_thread(self.client.top, self.id))["Processes"] or ()
+            return len({row[-1] for row in rows}) < len(rows) or any("worker" in row[-1] for row in rows)
+        return False
+
     # -- failures -----------------------------------------------------------------------------------------
 
     async def cause(self) -> str:
@@ -159,6 +166,11 @@ class Container:
             cause_in(log.decode(errors="replace")),
         )
         return line[:300] or "it printed nothing"
+
+    async def has_given_up(self) -> bool:
+        """Whether only a file watcher is left of it."""
+        log = await asyncio.to_thread(self.client.logs, self.id, tail=5)
+        return has_given_up(log.decode(errors="replace"))
 
     async def failure(self, what: str) -> ComponentError:
         """The obstacle of a container that has ended."""

@@ -21,6 +21,7 @@ import msgspec
 from polyarch.core.listing import listed
 from polyarch.own_systems.description import Description, unpublished
 from polyarch.own_systems.masking import redact_logs
+from polyarch.own_systems.products.known import early_stores
 from polyarch.own_systems.sandbox.engine import sweeper
 from polyarch.own_systems.sandbox.engine.boundary import Boundary
 from polyarch.own_systems.sandbox.engine.compose import Compose
@@ -34,7 +35,7 @@ from polyarch.own_systems.sandbox.engine.hub_client import COPIES, HubClient
 from polyarch.own_systems.sandbox.engine.libraries import Libraries
 from polyarch.own_systems.sandbox.engine.own_image import HOLDER, OF_THE_HUB, can_pack, image_name, make_image
 from polyarch.own_systems.sandbox.engine.ownership import why_shared
-from polyarch.own_systems.sandbox.engine.readiness import Readiness, first_start
+from polyarch.own_systems.sandbox.engine.readiness import Readiness, bring_up, first_start, obstacles_of
 from polyarch.own_systems.sandbox.engine.spares import Spares
 from polyarch.own_systems.sandbox.engine.tracers import Tracers
 from polyarch.own_systems.sandbox.engine.trust import (
@@ -55,8 +56,6 @@ from polyarch.runtimes.links.call_faults import Orders, Seen
 from polyarch.runtimes.links.ledger import Exchange
 from polyarch.runtimes.supervise.guardian import Janitor
 
-_LONGEST_START = 900.0
-"""Seconds for which one-off tasks and health checks may delay the start."""
 _PATIENCE = 30.0
 """Seconds within which the engine must report the end of a killed container."""
 _REFUSING = 0.5
@@ -242,25 +241,13 @@ class Containers(Boundary, Spares):
             self.limits += (_TUNNELLED,)
         self._events = await asyncio.to_thread(self.client.events, decode=True, filters=mine)
         threading.Thread(target=self._watch, args=(asyncio.get_running_loop(),), daemon=True).start()
-        words = ("up", "--detach", "--no-recreate", "--no-build", "--pull", "never")
-        keys = [container.member.key for container in wanted] if len(wanted) < len(self.containers) else []
-        up = asyncio.create_task(self.compose.run(*words, *keys))
-        starting = [asyncio.create_task(self._first_start(one, up)) for one in wanted]
-        try:
-            _, late = await asyncio.wait([up, *starting], timeout=_LONGEST_START)
-        finally:
-            for task in (up, *starting):
-                task.cancel()
-        obstacles = [
-            task.result()
-            if task not in late
-            else f"{one.service.place()}: {one.service.name} is not ready after {_LONGEST_START:g} s"
-            for one, task in zip(wanted, starting)
-        ]
-        if not any(obstacles) and up not in late and up.result():
-            return [f"Compose cannot start it ({up.result()}): see compose.txt"]
+        early = early_stores(self.description.services)
+        up = asyncio.create_task(bring_up(self.compose, wanted, early))
+        starts = {one: asyncio.create_task(self._first_start(one, up)) for one in wanted}
+        if obstacles := await obstacles_of(starts, up):
+            return obstacles
         self.limits += await self._remarks()
-        return list(filter(None, obstacles))
+        return []
 
     async def _first_start(self, container: Container, up: asyncio.Task[str]) -> str:
         """Wait until Compose has started a container, and until it is ready.  Returns its obstacle, unless

@@ -4,17 +4,22 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Collection
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 from polyarch.own_systems.description import Service
 from polyarch.own_systems.products.known import STORES, product_of
+from polyarch.own_systems.sandbox.engine.compose import Compose
 from polyarch.own_systems.sandbox.engine.container import Container
 from polyarch.own_systems.sandbox.engine.held import Activity
 from polyarch.own_systems.sandbox.messages import Started
 from polyarch.runtimes.component import ComponentError
 
 _LOOK = 0.05
+_LONGEST_START = 900.0
+"""Seconds for which one-off tasks and health checks may delay the start."""
+_AFTER_A_FAILURE = 12.0
+"""Seconds for which the other services are awaited once one has failed."""
 _MORE_PORTS = 0.5
 """Seconds in which a service may open its other declared ports after the first."""
 _QUIET_CONNECTED, _QUIET, _ALONE = 0.5, 2.0, 12.0
@@ -30,6 +35,10 @@ _HEALTH = 15.0
 """Seconds for which a health check is awaited if no service depends on it."""
 _CRASHES = 4
 """Restarts, while no other service is starting, after which a service is given up."""
+_FORKING, _LOADING = 0.3, 10.0
+"""Seconds after a port has opened in which its server may fork workers, and in which those may load."""
+_STUCK = 3.0
+"""Seconds without computing after which a program that listens only on its own localhost is given up."""
 _FIRST_SCRIPTS = 1800.0
 """Seconds for which a store may compute before it listens, as it does while it loads a dump."""
 
@@ -94,6 +103,10 @@ class Readiness:
             self.working_since, self.quiet_since = now, now if down else self.quiet_since
             if late and not service.completes and not (health == "starting" and self.health_matters):
                 raise await container.not_listening(seen)
+            if not (down or seen.ports or service.what or service.completes):
+                await self._give_up_if_stuck(seen)
+            return None
+        if seen.ports and not (self.again or service.what) and await self._is_loading(now):
             return None
         if health == "starting" and (self.health_matters or now < self.working_since + _HEALTH):
             return None
@@ -104,6 +117,32 @@ class Readiness:
         wired = container.member.network == container.process
         return Started(process=container.process, seconds=now - self.began, ports=seen.ports, wired=wired)
 
+    async def _give_up_if_stuck(self, seen: Activity) -> None:
+        """An idle program may wait for another service, unless it has done one of these things."""
+        if self.measured - self.quiet_since < _STUCK:
+            return
+        is_waiting = any(one.starting for one in self.others if one.service.name in self.service.needs)
+        if self.expected and self.expected[0] in seen.private and not is_waiting:
+            raise await self.container.not_listening(seen)
+        if await self.container.has_given_up():
+            raise await self.container.failure("has crashed, and waits for an edit")
+
+    async def _is_loading(self, now: float) -> bool:
+        """gunicorn opens its port before its workers load the application, and ends if they cannot."""
+        await self._measure(now)
+        if now - self.working_since < _FORKING:
+            return True
+        is_busy = self.quiet_since == self.measured and now - self.working_since < _LOADING
+        return is_busy and await self.container.has_workers()
+
+    async def _measure(self, now: float) -> None:
+        if now - self.measured > 0.25:
+            computed = await self.container.computed()
+            if abs(computed - self.computed) > _IDLE * (now - self.measured):
+                self.quiet_since = now
+                self.computed_at = now
+            self.computed, self.measured = computed, now
+
     async def _works(self, found: dict[str, Any], seen: Activity, now: float) -> bool:
         """Whether it listens, or waits for work without a port."""
         if seen.ports:
@@ -112,12 +151,7 @@ class Readiness:
                 return True
             return waited > _MORE_PORTS and not self.service.awaits_its_port(seen.ports, waited)
         self.listening_since = now
-        if now - self.measured > 0.25:
-            computed = await self.container.computed()
-            if abs(computed - self.computed) > _IDLE * (now - self.measured):
-                self.quiet_since = now
-                self.computed_at = now
-            self.computed, self.measured = computed, now
+        await self._measure(now)
         if self.expected and self.container.member.network:
             return (
                 seen.connected and not self.service.what and self.measured - self.quiet_since > _UNUSED_PORT
@@ -127,6 +161,41 @@ class Readiness:
         announced = found["Config"].get("ExposedPorts") and not seen.datagrams
         quiet = _QUIET_CONNECTED if seen.connected else _ALONE if announced else _QUIET
         return self.again or self.measured - self.quiet_since > quiet or now - self.began > _BUSY_WORKER
+
+
+async def bring_up(compose: Compose, containers: Sequence[Container], early: Collection[str]) -> str:
+    """Have Compose start the ``early`` services, and the others once those listen.  Returns why it failed."""
+    words = ("up", "--detach", "--no-recreate", "--no-build", "--pull", "never")
+    if first := [one for one in containers if one.service.name in early]:
+        if error := await compose.run(*words, *(one.member.key for one in first)):
+            return error
+        for one in first:
+            while not (one.started or one.failed or (await one.activity()).ports):
+                await asyncio.sleep(_LOOK)
+            if one.failed:
+                return f"{one.service.name} has not started"
+    return await compose.run(*words, *(one.member.key for one in containers))
+
+
+async def obstacles_of(starts: Mapping[Container, asyncio.Task[str]], up: asyncio.Task[str]) -> list[str]:
+    """Wait for the first starts of these containers, and for Compose.  Once one has failed, the others get
+    only a little more time to add their own obstacles."""
+    waiting, until, has_failed = {up, *starts.values()}, time.monotonic() + _LONGEST_START, False
+    try:
+        while waiting and (left := until - time.monotonic()) > 0:
+            done, waiting = await asyncio.wait(waiting, timeout=left, return_when=asyncio.FIRST_COMPLETED)
+            if not has_failed and any(task.result() for task in done - {up}):
+                has_failed, until = True, time.monotonic() + _AFTER_A_FAILURE
+    finally:
+        for task in (up, *starts.values()):
+            task.cancel()
+    if has_failed:
+        return [task.result() for task in starts.values() if task not in waiting and task.result()]
+    if late := [container.service for container, task in starts.items() if task in waiting]:
+        return [f"{one.place()}: {one.name} is not ready after {_LONGEST_START:g} s" for one in late]
+    return (
+        [f"Compose cannot start it ({up.result()}): see compose.txt"] if not waiting and up.result() else []
+    )
 
 
 async def first_start(container: Container, others: Collection[Container]) -> Started:
