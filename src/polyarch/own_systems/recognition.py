@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from polyarch.own_systems.description import UNKNOWN_STORE, Description, Service, Volume, is_dashboard
 from polyarch.own_systems.products.greetings import answered
-from polyarch.own_systems.products.known import PRODUCTS
+from polyarch.own_systems.products.known import PRODUCTS, product_of
 from polyarch.own_systems.products.signs import is_go_between
 from polyarch.own_systems.sandbox.plain_copies import is_compiled
 from polyarch.runtimes.component import best_on
@@ -66,6 +66,8 @@ async def recognise(sandbox: Sandbox, service: Service, ports: tuple[int, ...]) 
         for greeting in await asyncio.gather(*(answered(str(door), _GREETINGS) for door in doors)):
             if greeting:
                 return _GREETINGS[greeting]
+    if product_of("", service.command):  # such as nginx in a Procfile
+        return ""
     return UNKNOWN_STORE if is_an_unknown_store(service, description, has_data=has_data) else ""
 
 
