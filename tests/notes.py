@@ -42,3 +42,20 @@ def check_one_instance(folder, on):
     tests = f"python3 {folder}/use.py careful notes careful notes"
     found = pa.break_(folder, on=on, tests=tests, as_="replicas")
     assert [one.works for one in found.moves] == ["yes"], found.text()
+
+
+def check_lines_above_the_compose_file(folder, on, how):
+    """The Compose file is in ``deploy``, and ``how`` says whether it mounts the code or builds it."""
+    folder = project(folder, "redis", "redis://store:6379", {"image": "redis:7"})
+    model = json.loads((folder / "compose.yaml").read_text())
+    web = model["services"]["web"]
+    web["volumes"] = ["..:/app:ro"]
+    (folder / "deploy").mkdir()
+    if how == "build":
+        (folder / "deploy/Dockerfile").write_text("FROM python:3-slim\nCOPY app.py /app/\n")
+        del web["image"], web["volumes"]
+        web["build"] = {"context": "..", "dockerfile": "deploy/Dockerfile"}
+    (folder / "compose.yaml").rename(file := folder / "deploy/compose.yaml").write_text(json.dumps(model))
+    found = pa.break_(file, on=on, tests=f"python3 {folder}/use.py careless", fault_kinds=["mute"], workers=1)
+    place = found.findings[0].locations[0]
+    assert (place.file, place.function) == ("../app.py", "redis"), found.text()

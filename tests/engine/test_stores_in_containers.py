@@ -6,7 +6,7 @@ import shutil
 import pytest
 from images import image, program
 
-from notes import PROJECT, check_bug_and_twin, check_one_instance, project
+from notes import PROJECT, check_bug_and_twin, check_lines_above_the_compose_file, check_one_instance, project
 from polyarch.own_systems.sandbox.engine.connection import connect, find_engine
 from rewinding import WEB, require, running
 
@@ -110,3 +110,10 @@ def test_a_search_engine_and_an_object_store_are_read_under_any_name(
         image(client, f"store-{port}:1", programs=command[:1], changes=changes)
     folder = project(tmp_path, name, f"http://store:{port}", {"image": f"store-{port}:1"})
     check_bug_and_twin(folder, "docker", product)
+
+
+@pytest.mark.further
+@pytest.mark.parametrize("how", ["mount", "build"])
+def test_lines_are_found_above_the_compose_file(tmp_path, monkeypatch, how):
+    monkeypatch.delenv("POLYARCH_STACKS")
+    check_lines_above_the_compose_file(tmp_path, "docker", how)

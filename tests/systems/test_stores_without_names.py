@@ -6,7 +6,7 @@ import shutil
 
 import pytest
 
-from notes import PROJECT, check_bug_and_twin, check_one_instance, project
+from notes import PROJECT, check_bug_and_twin, check_lines_above_the_compose_file, check_one_instance, project
 from polyarch.own_systems import recognition
 from polyarch.own_systems.products.greetings import answered
 from rewinding import MARIADB, POSTGRESQL, WEB, require, running
@@ -63,3 +63,10 @@ def test_each_server_answers_only_its_own_greeting(tmp_path, program, service, p
         door = system.wait(system.sandbox.door("db", port))
         greetings = recognition._GREETINGS
         assert greetings.get(system.wait(answered(door, greetings))) == product
+
+
+@pytest.mark.further
+@pytest.mark.parametrize("how", ["mount", "build"])
+def test_lines_are_found_above_the_compose_file(tmp_path, monkeypatch, how):
+    monkeypatch.delenv("POLYARCH_STACKS")
+    check_lines_above_the_compose_file(tmp_path, "local", how)

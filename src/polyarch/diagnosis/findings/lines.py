@@ -43,6 +43,8 @@ class Sources:
                 is_installed = "/lib/python3" in entry.path.removeprefix(folder)
                 if not is_installed and entry.is_file(follow_symlinks=False):
                     self._named[entry.name].append(Path(entry.path))
+            if os.path.isfile(folder):  # it is copied or mounted by itself
+                self._named[os.path.basename(folder)].append(Path(folder))
         self.has_hooked_code = any(name.endswith(SUFFIXES) for name in self._named)
         self.has_compiled_code = any(name.endswith(dumps.SUFFIXES) for name in self._named)
         self.modules = modules_in(self._named["go.mod"])
@@ -88,7 +90,7 @@ class Sources:
 
 
 def _code_beside(root: str, services: Iterable[Service]) -> Iterator[str]:
-    """The folders outside the Compose file's own that the user's programs mount, or are built from."""
+    """The paths outside the Compose file's folder that the user's programs mount, or are built from."""
     for service in (service for service in services if not service.what):
         build = service.container.get("build") or {}
         context = build.get("context", "") if isinstance(build, Mapping) else build
