@@ -8,6 +8,7 @@ import http.client
 import json
 import os
 import re
+import ssl
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -21,6 +22,7 @@ from polyarch.own_systems.products.product import Product
 from polyarch.own_systems.products.programs import Container, Program, command_of, required
 
 _BATCH = 1000
+_NOT_UNDERSTOOD = ConnectionError, ssl.SSLError, http.client.BadStatusLine
 _THE_SERVERS_OWN = re.compile(r"\.(?!ds-[^.])|\.ds-ilm-history-|top_queries-|security-auditlog-")
 """Indices that begin like this, apart from those behind the application's data streams."""
 _SET_BY_THE_SERVER = re.compile(r"index\.(uuid|creation_date|provided_name|version\..*|history\.uuid)")
@@ -92,9 +94,13 @@ class Elasticsearch(DocumentStore):
         target = "/_all?flat_settings=true"
         try:
             return self.ask("GET", target)
-        except http.client.RemoteDisconnected:
+        except _NOT_UNDERSTOOD:
             self.uses_tls = not self.uses_tls
+        try:
             return self.ask("GET", target)
+        except _NOT_UNDERSTOOD:  # it is down, so that says nothing
+            self.uses_tls = not self.uses_tls
+            raise
 
     def documents(self, name: str) -> list[Document]:
         page = self.ask(

@@ -1,0 +1,43 @@
+"""What the real search engines of ``make stores-test`` cannot show."""
+
+import contextlib
+import http.server
+import socketserver
+import ssl
+import threading
+
+import pytest
+import trustme
+
+from polyarch.own_systems.products.catalogue.elasticsearch import Elasticsearch
+
+
+class WithoutIndices(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        is_elastic = self.headers["authorization"] == "Basic ZWxhc3RpYzpwdy0x"
+        self.wfile.write(b"HTTP/1.0 200 OK\r\n\r\n{}" if is_elastic else b"HTTP/1.0 401 No\r\n\r\n")
+
+
+@pytest.mark.parametrize("wants_tls", [True, False])
+def test_elasticsearch_is_read_with_or_without_tls_after_an_outage(tmp_path, monkeypatch, wants_tls):
+    monkeypatch.chdir(tmp_path)
+    socketserver.UnixStreamServer("down", WithoutIndices).server_close()
+    with (
+        socketserver.UnixStreamServer("up", WithoutIndices) as server,
+        contextlib.closing(Elasticsearch("down", ("elastic", "pw-1"))) as store,
+    ):
+        if wants_tls:
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+            trustme.CA().issue_cert("search").configure_cert(context)
+            server.socket = context.wrap_socket(server.socket, server_side=True)
+        with pytest.raises(ConnectionError):
+            store.collections()
+        thread = threading.Thread(target=server.serve_forever, args=[0.01])
+        thread.start()
+        try:
+            store.path = "up"
+            assert store.collections() == {}
+            assert store.uses_tls == wants_tls
+        finally:
+            server.shutdown()
+            thread.join()
