@@ -13,6 +13,7 @@ from polyarch.core import Request
 from polyarch.diagnosis.capacity.costs import Cost, Timing, observed
 from polyarch.diagnosis.capacity.locks import longest_lock
 from polyarch.diagnosis.capacity.measuring import wire_bytes
+from polyarch.diagnosis.capacity.run_queue import delay_between, delays
 from polyarch.diagnosis.capacity.warming import warm_up
 from polyarch.diagnosis.oracle.aims import Call
 from polyarch.diagnosis.oracle.observation import Observation, Timed
@@ -82,6 +83,13 @@ def test_the_size_of_an_answer_is_that_on_the_wire(is_chunked):
     response = asyncio.run(ask())
     assert response.body == page
     assert len(packed) < wire_bytes(response) < len(packed) + 300
+
+
+def test_waiting_for_a_core_is_no_wait_but_cannot_hide_one():
+    before, after = {"web-0": {1: 1.0}, "db-0": {}}, {"web-0": {1: 1.03, 2: 0.02}, "db-0": {3: 0.01}}
+    assert delay_between(before, after, core_seconds=0.02) == pytest.approx(0.04)
+    assert delay_between(before, after, core_seconds=0.001) == pytest.approx(0.005)
+    assert delays({"web-0": [2**30]}) == {"web-0": {}}
 
 
 def warmed(cost, seconds):

@@ -27,7 +27,7 @@ class Timing(NamedTuple):
     spent: Mapping[str, float]
     """Core seconds by service."""
     elapsed: float
-    """Seconds until its answer."""
+    """Seconds until its answer, without those in which it has waited for a core."""
     size: int
     """The bytes of its response on the wire."""
 

@@ -6,7 +6,6 @@ caches that it has just filled, and a program that has just started is still loa
 from __future__ import annotations
 
 import math
-import statistics
 import time
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping
@@ -19,6 +18,7 @@ from polyarch.core.control import Experimenter
 from polyarch.diagnosis.capacity.costs import Cost, Measurement, Timing
 from polyarch.diagnosis.capacity.limits.loading import thread_times
 from polyarch.diagnosis.capacity.locks import NOTABLE, Lock, longest_lock
+from polyarch.diagnosis.capacity.run_queue import delay_between, delays
 from polyarch.diagnosis.capacity.warming import warm_up
 from polyarch.diagnosis.checks.architectures.examination import MoveExamination
 from polyarch.diagnosis.checks.architectures.findings import some
@@ -171,13 +171,16 @@ class _Rounds:
             must_write = not step.is_read and self.usual[step][-1].changes
             if must_write:
                 await awaited(changes.read())
-            before, began = await awaited(sandbox.used()), x.now
+            before = await awaited(sandbox.used())
+            pids = {process: usage.pids for process, usage in before.items()}
+            queued_before, began = delays(pids), time.monotonic()
             response = await self.send(step)
-            elapsed = x.now - began
+            elapsed, queued = time.monotonic() - began, delays(pids)
             await x.sleep(_ENDING + self.late(step))
             spent = defaultdict[str, float](float)
             for process, usage in (await awaited(sandbox.used())).items():
                 spent[service_of(process)] += max(0.0, usage.cpu_s - before.get(process, usage).cpu_s)
+            elapsed -= delay_between(queued_before, queued, sum(spent.values()))
             written = await awaited(changes.read()) if must_write else []
             if response is not None and (written or not must_write):
                 samples[route_of(step.name)].append(Timing(spent, elapsed, wire_bytes(response)))
@@ -238,7 +241,7 @@ def _takes_turns(rounds: _Rounds, cost: Cost, lock: Lock) -> bool:
         began = x.now
         for task in [x.spawn(rounds.send(cost.step)) for _ in range(2)]:
             await task
-        alone = statistics.median(timing.elapsed for timing in cost.samples)
+        alone = min(seen.answers[0].seconds for seen in rounds.usual[cost.step])
         return x.now - began > alone + lock.since_read / 2
 
     return bool(rounds.examination.trial.perform(both))
