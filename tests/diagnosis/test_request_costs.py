@@ -113,6 +113,7 @@ def test_the_warm_up_lasts_until_the_cost_has_settled_or_says_that_it_has_not():
     assert (falling, cost) == (0, pytest.approx(0.002, rel=0.1))
     assert warmed(compiling, 10)[0] > 0.2
     assert warmed(compiling, 0.5)[0] is None
+    assert warmed(lambda rounds: 0.01 if rounds < 320 else 0.002, 600)[2] > 8  # one plateau is not enough
     falling, _, seconds = warmed(lambda _: 0.01, 600)
     assert falling == 0
     assert seconds < 9

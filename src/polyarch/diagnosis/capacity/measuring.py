@@ -34,6 +34,8 @@ from polyarch.own_systems.workload.recording.substitutes import with_substitutes
 
 _WARMING, _MEASURING = 60.0, 20.0
 """Seconds in which rounds of each phase may begin."""
+_FURTHER = 3.0
+"""Quick rounds go on for so many seconds, so that one run of a compiler or a collector weighs little."""
 _OF_THE_REST = 0.7
 """The share of the time until a deadline that the warm-up may take."""
 _READING, _MOST_READS = 0.5, 20
@@ -129,8 +131,8 @@ class _Rounds:
         if falling != 0 and allowed < _WARMING:
             self.unmeasured.append("the cost after a full warm-up")
         self.falling = falling or 0.0
-        rounds, until = list[Samples](), x.now + _MEASURING
-        while len(rounds) < _SAMPLES and x.now < until and not self.is_late:
+        rounds, began = list[Samples](), x.now
+        while not self.is_late and x.now < began + (_MEASURING if len(rounds) < _SAMPLES else _FURTHER):
             rounds.append(await self.measured(x))
         return {kind: [spent for one in rounds for spent in one[kind]] or early[kind] for kind in self.kinds}
 

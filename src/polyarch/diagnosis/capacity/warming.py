@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 
-_FIRST, _LEAST = 1.0, 4.0
-"""The seconds of the first stretch, and those before which no cost counts as settled."""
+_FIRST = 1.5
+"""The seconds of the first stretch."""
 _SETTLED = 0.05
 """A smaller gain is within the noise."""
 
@@ -27,13 +27,14 @@ async def warm_up(
         before, rounds = await spent(), 0
         while rounds < played if played else now() < began + _FIRST:
             if now() > began + seconds:
-                return falling or None
+                return falling
             await play()
             rounds += 1
         cost = (await spent() - before) / max(1, rounds)
+        had_settled = falling == 0  # once may be chance
         if previous is not None:
             falling = 1 - cost / previous if cost < (1 - _SETTLED) * previous else 0.0
-        if falling == 0 and now() > began + _LEAST:
+        if falling == 0 and had_settled:
             return 0.0
         previous, played = cost, played + rounds
-    return falling or None
+    return falling
