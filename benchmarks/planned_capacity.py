@@ -2,8 +2,8 @@
 
 One script is both that use and, under new names, each visit of the live run, so they have the same mix.  The
 live application runs without Polyarch, in namespaces of its own, and eight clients keep it busy.  They share
-its cores, so the prediction is for the cores that they leave.  If the answer says to run a process for each
-core, the application is loaded both in that way and as it is.
+its cores, so the prediction is for the cores that they leave.  If the plan says that a program uses one
+core, it is loaded both as it is and with a process for each core.
 
 It needs what ``make real`` installs, and an idle machine."""
 
@@ -120,19 +120,20 @@ def planned(name: str, folder: Path) -> tuple[float, float | None]:
     """Requests a second: for each core of one server, and for a process that uses only one core."""
     from yardstick import polyarch
 
-    import polyarch as pa
+    from polyarch.choosing.applications.layout import Layout, Tier
+    from polyarch.choosing.applications.model.demands import Resource
+    from polyarch.choosing.applications.model.model import Model
+    from polyarch.choosing.applications.reader import read
 
     lay_out(name, folder)
     user = shlex.join([sys.executable, __file__, "--use", name])
     options = "--on", "local", "--tests", user, "--rate", "1", "--json", "plan.json"
     polyarch(folder, "plan.txt", "choose", ".", "one_server", *options)
-    single = json.loads((folder / "plan.json").read_text())["one_process_per_s"]
-    per_core = 1.0
-    for _ in range(2):  # the record rounds the utilisation, so ask again with the rate that fills a core
-        best = pa.choose(folder / ".polyarch/application.yaml", "one_server", rate=per_core, workers=1).best
-        assert best is not None
-        per_core /= best.utilisation["server"]["cores"] * best.cores
-    return per_core, min(single.values(), default=None)
+    application = read(folder / ".polyarch/application.yaml")
+    model, server = Model(application), Tier("server")
+    work = model.demands(Layout("one_server", ("",), sizes=((server, 1),))).work
+    processes = [application.rate / one.load for resource, one in work.items() if resource.kind == "process"]
+    return application.rate / work[Resource(server)].load, min(processes, default=None)
 
 
 def compare(name: str, folder: Path, scale: float) -> list[dict[str, Any]]:
@@ -144,6 +145,8 @@ def compare(name: str, folder: Path, scale: float) -> list[dict[str, Any]]:
     for number, (setup, variables) in enumerate(setups.items()):
         seen = live(name, folder / f"live-{number}", variables, scale)
         predicted = per_core * (cores - seen["client_cores"])
+        if single and not variables:
+            predicted = min(predicted, single)
         row = {"application": name, "setup": setup, "predicted_per_s": predicted, "one_core_per_s": single}
         rows.append(row | seen)
         print(rows[-1], file=sys.stderr, flush=True)
@@ -164,7 +167,7 @@ def main() -> int:
     rows = [
         [
             row["application"], row["setup"], f"{row['predicted_per_s']:.1f}", f"{row['per_s']:.1f}",
-            f"{row['predicted_per_s'] / row['per_s'] - 1:+.0%}", str(row["one_core_per_s"] or "-"),
+            f"{row['predicted_per_s'] / row['per_s'] - 1:+.0%}",
             f"{row['client_cores']:.2f}", f"{row['others']:.0f} %",
         ]
         for row in results
@@ -172,10 +175,9 @@ def main() -> int:
     columns = [
         "",
         "setup",
-        "description",
+        "plan",
         "live",
         "error",
-        "in one process",
         "clients' cores",
         "other programs",
     ]
