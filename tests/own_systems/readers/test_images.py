@@ -163,8 +163,8 @@ def test_redis_keeps_the_users_settings_last_so_that_they_win(project) -> None:
 @pytest.mark.parametrize(
     ("given", "added"),
     [
-        ("--replSet rs0", ("--dbpath=/data/db", "--bind_ip_all")),
-        ("--bind_ip_all", ("--dbpath=/data/db",)),
+        ("--replSet rs0", ("--dbpath=/data/db", "--bind_ip_all", "--nounixsocket")),
+        ("--bind_ip_all", ("--dbpath=/data/db", "--nounixsocket")),
         ("--bind_ip localhost,db --dbpath /d", ()),
     ],
 )

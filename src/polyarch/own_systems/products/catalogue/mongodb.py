@@ -41,7 +41,8 @@ def _on_local(container: Container) -> Program:
     program = required(container.path, "mongod", "install MongoDB")
     given = " ".join(container.words)  # mongod refuses an option that is repeated
     defaults = {"--dbpath": "--dbpath=/data/db", "--bind_ip": "--bind_ip_all"}
-    fixed = [word for option, word in defaults.items() if option not in given]
+    defaults["unixsocket"] = "--nounixsocket"  # behind a fence, it may not create one in /tmp
+    fixed = [word for option, word in defaults.items() if option not in given.lower()]
     command = command_of(container, program, "mongod", fixed=fixed)
     found = Program("MongoDB", command, (27017,), volumes=("/data/db",))
     if scripts := first_files(container, (".js", ".sh")):
