@@ -23,14 +23,15 @@ from typing import Any
 
 import msgspec
 
+from polyarch.diagnosis.checks.writes import visits as of_visits
 from polyarch.diagnosis.checks.writes.calls.overlaps import Raced, alone, serial_orders
 from polyarch.diagnosis.checks.writes.calls.strikes import strike
 from polyarch.diagnosis.checks.writes.kinds import faults
-from polyarch.diagnosis.engine.driver import Loop
-from polyarch.diagnosis.lab.invariants import Invariants
+from polyarch.diagnosis.engine.queue import Engine
 from polyarch.diagnosis.lab.load.users import Scripted
 from polyarch.diagnosis.oracle.aims import AT_A_CALL
 from polyarch.diagnosis.outages.diagnose import Examiner, Scope
+from polyarch.diagnosis.outages.single_calls import SingleCalls
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.trial.trial import Trial
@@ -54,23 +55,25 @@ def run(
             examiner = Examiner(trial, Scripted(trial), Scope())
             examiner.prove(None)
             scope = Scope(ways=[*AT_A_CALL], quick=is_quick, races=is_quick)
-            loop = Loop(examiner.runner, Invariants(trial, examiner.stores), scope)
+            engine, lab, loop = examiner.engine, examiner.lab, SingleCalls(examiner.lab, scope)
+            engine.is_thorough = scope.is_thorough
+            loop.learn()
             if is_quick:
-                for experiment in loop.planned():
-                    experiment.run()
-            else:
-                loop.learn()
-            for request, aim in () if is_quick else faults.aims(loop.notes):
-                if given.all_faults or aim.way == BUGS[project][bug_of(request.name)][1]:
-                    loop.follow(strike(loop.notes, request, [aim]))
-            for finding in loop.findings():
+                engine.plan(of_visits.experiments(loop, is_shared=False))
+                engine.run(lab)
+            for request in () if is_quick else loop.notes.writes:
+                for aim in faults.aims(loop.notes, request):
+                    if given.all_faults or aim.way == BUGS[project][bug_of(request.name)][1]:
+                        engine.follow(lab, strike(loop.notes, request, [aim]))
+            for finding in loop.findings(engine.ledger):
                 found[bug_of(finding.request)].add(finding.kind)
-            for gap in loop.covered().gaps:
+            calls = engine.ledger.with_doubts(loop.covered())
+            for gap in engine.ledger.with_open_cells(calls, [], "the run ended early").gaps:
                 if KINDS.get(bug_of(gap.request)) in gap.kinds:
                     found[bug_of(gap.request)].add("open")
             for bug in {*bugs} - {bug_of(one.request.name) for one in loop.results}:
                 found[bug].add("open")
-            for bug, saved in observations(loop) if given.save else ():
+            for bug, saved in observations(loop, engine) if given.save else ():
                 file = given.save / f"{bug}{'-twin' * bool(os.environ['SOUND'])}.json.gz"
                 file.write_bytes(gzip.compress(msgspec.json.encode(saved), mtime=0))
         finally:
@@ -82,13 +85,13 @@ def bug_of(request: str) -> str:
     return request.split("/")[1]
 
 
-def observations(loop: Loop) -> Iterator[tuple[str, dict[str, Any]]]:
+def observations(loop: SingleCalls, engine: Engine) -> Iterator[tuple[str, dict[str, Any]]]:
     """For each bug, all that the checkers need."""
     for request in (one for one in loop.notes.writes if bug_of(one.name) in KINDS):
         raced = [
             (
-                [one.samples for one in loop.follow(serial_orders(pair, 2))],
-                [one.samples for one in loop.follow(alone(pair, seen, 2))],
+                [one.samples for one in engine.follow(loop.lab, serial_orders(pair, 2))],
+                [one.samples for one in engine.follow(loop.lab, alone(pair, seen, 2))],
                 seen,
             )
             for pair, seen in loop.notes.of(Raced)

@@ -26,6 +26,11 @@ EXPERIMENT = [
 ]
 """The same within ``experiment``."""
 
+DIAGNOSIS = [
+    f"diagnosis.{name}" for name in ("capacity", "outages", "checks", "engine", "lab", "findings", "oracle")
+]
+"""The same within ``diagnosis``."""
+
 BELOW_EXPERIMENT = [
     "core", "jobs", "runtimes", "catalogue.architectures", "catalogue.course", "experiment.measure",
     "experiment.catalogue", "experiment.errors", "experiment.interrupts", "experiment.prescan",
@@ -45,6 +50,10 @@ MAY_IMPORT = {
     **{name: LAYERS[at:] for at, name in enumerate(LAYERS)},
     "runtimes.loading": ["core", "runtimes"],
     # The rest are narrower than the order.
+    "diagnosis": [],
+    **{
+        name: [*DIAGNOSIS[at:], *LAYERS[LAYERS.index("diagnosis") + 1 :]] for at, name in enumerate(DIAGNOSIS)
+    },
     "experiment": BELOW_EXPERIMENT,
     **{name: [*EXPERIMENT[at:], *BELOW_EXPERIMENT] for at, name in enumerate(EXPERIMENT)},
     "experiment.settings": [
@@ -223,6 +232,7 @@ def test_a_cycle_is_found() -> None:
         ("experiment.catalogue", "from polyarch.experiment.results.run import RunRecord"),
         ("choosing.studies.compare", "from polyarch.diagnosis import diagnose"),
         ("diagnosis.outages.diagnose", "from polyarch.report.deploy import plan"),
+        ("diagnosis.lab.lab", "from polyarch.diagnosis.engine.ledger import Ledger"),
         ("api", "from polyarch.evidence import claims"),
     ],
 )
@@ -260,3 +270,16 @@ def test_the_oracle_needs_no_sandbox_and_no_clock() -> None:
             for name in names:
                 assert name.partition(".")[0] not in ("time", "asyncio", "random", "os", "socket"), path
                 assert name.startswith(allowed) or not name.startswith("polyarch"), (path, name)
+
+
+def test_no_loose_module_stands_beside_the_layers_of_diagnosis() -> None:
+    names = {module.split(".")[1] for module, _ in modules() if module.startswith("diagnosis.")}
+    assert names == {layer.removeprefix("diagnosis.") for layer in DIAGNOSIS}
+
+
+def test_only_the_engine_drives_experiments_and_forks_copies() -> None:
+    """A driver sends results into the generator of an experiment, until that raises ``StopIteration``."""
+    for module, path in modules():
+        if is_within(module, "diagnosis") and not is_within(module, "diagnosis.engine"):
+            names = {node.id for node in ast.walk(ast.parse(path.read_text())) if isinstance(node, ast.Name)}
+            assert not names & {"StopIteration", "Driver", "forked"}, path

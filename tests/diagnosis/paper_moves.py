@@ -3,14 +3,17 @@
 import copy
 import json
 from types import SimpleNamespace
+from unittest import mock
 
 from msgspec.structs import replace
 
 from polyarch.core import Request, Response
-from polyarch.diagnosis.checks.architectures import plays
+from polyarch.diagnosis.checks.architectures import plays, rows
+from polyarch.diagnosis.checks.architectures.crossing import Crossed
+from polyarch.diagnosis.checks.architectures.kinds import replicas
 from polyarch.diagnosis.checks.architectures.move import all_moves
 from polyarch.diagnosis.checks.architectures.unchanged import Unchanged
-from polyarch.diagnosis.checks.architectures.verdicts import Verdict, follow
+from polyarch.diagnosis.engine.queue import Engine
 from polyarch.diagnosis.lab.instances import steps
 from polyarch.diagnosis.lab.journeys.shown import Journey, Shown, State
 from polyarch.diagnosis.lab.journeys.visible import page_of
@@ -26,8 +29,8 @@ class PaperMoves:
     """``handle`` gets a request with ``rows``, ``mounted``, ``memory``, ``files`` and ``headers``.  It
     returns a status or a text, and may fill ``out`` and ``cookies``.  ``job`` and ``timer`` give rows."""
 
-    gap = ""
-    crossed = steps.Crossed(0, (), ())
+    gap = obstacle = doing = ""
+    crossed = Crossed(0, (), ())
 
     def __init__(self, handle, *lines, job=lambda rows: [], timer=lambda instance: []):
         self.handle, self.job, self.timer = handle, job, timer
@@ -46,12 +49,18 @@ class PaperMoves:
             programs=["web"], servers=["web"], mounts={"/app": True, "/data": False},
             idle=self.perform(steps.WatchIdle(1)),
         )  # fmt: skip
-        follow(plays.learn(self.known), self.perform)
+        Engine().follow(self, plays.learn(self.known))
 
-    def verdict(self, name):
-        verdict = Verdict(all_moves()[name])
-        verdict.reach(self.known, self.perform)
-        return verdict
+    def verdict(self, name, *, includes=False):
+        def race_across(*_):
+            yield from ()
+            return self.crossed
+
+        with mock.patch.object(replicas, "race_across", race_across):
+            return verdict_of(name, self.known, self, includes=includes)
+
+    def rest(self):
+        pass
 
     def state(self):
         self.states.append(copy.deepcopy((self.rows, self.mounted)))
@@ -75,8 +84,6 @@ class PaperMoves:
             case steps.WatchIdle(_, frozen):
                 new = [] if frozen else [row for instance in self.memory for row in self.timer(instance)]
                 return Observation(answers=(Answer("", "accepted"),), changes=inserted(new))
-            case steps.RaceAcross():
-                return self.crossed
             case steps.StartAnew():
                 return self.together
 
@@ -116,6 +123,16 @@ class PaperMoves:
             self.tokens |= substitutes(step.response, response)
         page = replace(page_of(step.name, "", response), is_accepted=seen.answers[0].accepted)
         return steps.Outcome(step, before, sent, response, page, seen)
+
+
+def verdict_of(name, known, lab, *, includes=False):
+    move, engine = all_moves()[name], Engine()
+    move = move if includes else move._replace(includes="")
+    engine.plan(rows.experiments_for([move], known))
+    engine.run(lab)
+    return SimpleNamespace(
+        record=rows.row_of(move, engine.ledger), findings=rows.findings_of(move, engine.ledger)
+    )
 
 
 def inserted(rows):

@@ -1,24 +1,25 @@
-"""An application in a dictionary, on which the real loop, kinds and rewinding run without any process."""
+"""An application in a dictionary, on which the real engine, kinds and rewinding run without any process."""
 
 import asyncio
 import copy
 import json
 from collections import Counter
-from types import SimpleNamespace
 from unittest import mock
 
 from msgspec.structs import replace
 
 from polyarch.core import Request, Response
+from polyarch.diagnosis.checks.writes.breadth_first import BreadthFirst
+from polyarch.diagnosis.checks.writes.check import WriteCheck
 from polyarch.diagnosis.checks.writes.results import Results
-from polyarch.diagnosis.engine.driver import Loop
+from polyarch.diagnosis.engine.queue import Engine
 from polyarch.diagnosis.engine.scope import Scope
-from polyarch.diagnosis.engine.series import in_turns
 from polyarch.diagnosis.findings.record import OF_WRITES, Diagnosis
+from polyarch.diagnosis.lab.journey_lab import JourneyLab, Taught
 from polyarch.diagnosis.lab.journeys.rewinding import Rewound
 from polyarch.diagnosis.lab.journeys.selection import writes_of
 from polyarch.diagnosis.lab.journeys.shown import Journey, Shown, State
-from polyarch.diagnosis.lab.runner.learning import Learner
+from polyarch.diagnosis.lab.lab import Lab
 from polyarch.diagnosis.lab.runner.perform import VisitRunner
 from polyarch.diagnosis.lab.runner.visits import answer_of
 from polyarch.diagnosis.oracle.aims import LOST_REPLY, LOST_REQUEST, Call
@@ -73,27 +74,38 @@ class PaperSystem:
         self.journey.add(shown)
         return shown
 
-    def plan(self, *kinds, **chosen):
+    def plan(self, *kinds, has_controls=False, **chosen):
+        """Without controls, each write is known to do again what it did."""
         scope, writes = Scope(**{"quick": True, "races": True, **chosen}), writes_of(self.journey)
-        for write in writes:
-            write.learn([write.seen] * 2)
-        learner = Learner(self.visitor, has_workers=False)
-        learner.routes = [SimpleNamespace(requests=writes)]
-        self.visitor.subject.parts = ["web"]
-        invariants = mock.Mock(written=set(), states=[])
-        self.loop = Loop(VisitRunner(self.trial, self.origin, learner), invariants, scope, kinds)
-        self.results = Results(self.trial, mock.Mock(watcher=self.watcher, problems=dict), invariants, scope)
-        self.results.writes, self.results.loops = writes, [self.loop]
-        return in_turns(self.loop.planned())
+        self.visitor.subject.parts, self.visitor.subject.wait = ["web"], mock.Mock(return_value=[])
+        lab = self.lab = JourneyLab.__new__(JourneyLab)
+        invariants = mock.Mock(written=set(), states=[], findings=list)
+        Lab.__init__(lab, VisitRunner(self.trial, self.origin, Taught(self.journey)), invariants)
+        lab.playing, lab.hints, lab.workers = mock.Mock(watcher=self.watcher, problems=dict), [], []
+        lab.origin, lab.journey, lab.ended, lab.rest = self.origin, self.journey, 0.0, lambda: None
+        if has_controls:
+            lab.prepare_controls(writes)
+        else:
+            lab.controls = mock.Mock(is_steady=mock.AsyncMock(return_value=True))
+            for write in writes:
+                write.learn([write.seen] * 2)
+        self.engine, self.check = Engine(is_thorough=scope.is_thorough), WriteCheck(lab.runner, scope, kinds)
+        self.breadth = BreadthFirst(self.check, writes)
+        self.results = Results(lab, self.engine, self.breadth, writes)
+        self.engine.plan(self.breadth.experiments())
+        return self
+
+    def run(self):
+        self.engine.run(self.lab)
+        return self
 
     def test(self, *kinds, **chosen):
-        for experiment in self.plan(*kinds, **chosen):
-            experiment.run()
-        return self
+        return self.plan(*kinds, **chosen).run()
 
     @property
     def record(self):
-        findings, calls = tuple(self.loop.findings()), self.results._calls()
+        part = self.results.part()
+        findings, calls = tuple(part.findings), self.results._calls([part])
         return Diagnosis(system="", front="", requests=(), parts=(), run=None, findings=findings, calls=calls)
 
     def row(self, request):

@@ -9,12 +9,12 @@ from urllib.parse import parse_qsl
 from msgspec.structs import replace
 
 from polyarch.core import Request, Response
+from polyarch.diagnosis.checks.architectures.rows import unjudged
 from polyarch.diagnosis.checks.architectures.unchanged import Unchanged
-from polyarch.diagnosis.checks.architectures.verdicts import OBSTACLES
-from polyarch.diagnosis.checks.upgrades import alone, order
+from polyarch.diagnosis.checks.upgrades import order, stages
 from polyarch.diagnosis.checks.upgrades.references import Versions
 from polyarch.diagnosis.checks.upgrades.tasks import Installation
-from polyarch.diagnosis.checks.upgrades.verdicts import ALL_STAGES, Stages
+from polyarch.diagnosis.engine.queue import Engine
 from polyarch.diagnosis.lab.instances import steps as moves
 from polyarch.diagnosis.lab.instances import version_steps as steps
 from polyarch.diagnosis.lab.journeys.shown import Journey, Shown, State
@@ -164,19 +164,24 @@ def upgrade(old, new, *lines, named=None, builders=(), unseen=()):
         new=unchanged, programs={OLD: programs, NEW: programs}, workers={"worker"}, start=start, full=start,
         fresh_schema=first.perform(steps.TakeStock()).columns,
     )  # fmt: skip
-    tasks, stages = [*map(Task, new.tasks)], Stages()
+    tasks, engine = [*map(Task, new.tasks)], Engine()
     added = [task for task in tasks if task.service not in old.tasks]
     installation = Installation(tasks, named, [*map(Task, builders)], [*map(Task, unseen)], added)
 
-    def on_a_copy(part):
-        second = Copy([old, new, new])
-        known.start = second.state()
-        return part(lambda stage, steps: stages.follow(stage, steps(known), known, second.perform), stages)
+    def has_ended(experiment, lab=None):
+        if lab is None:
+            lab = Copy([old, new, new])
+            known.start = lab.state()
+        lab.obstacle, lab.doing, lab.rest = "", "", lambda: None
+        engine.plan([experiment])
+        engine.run(lab)
+        return engine.ledger.by_key[experiment.key].conclusion is not None
 
-    try:
-        stages.follow(ALL_STAGES, alone.learn_the_new(known, installation), known, first.perform)
-        if on_a_copy(order.with_the_rows):
-            on_a_copy(order.without_the_rows)
-    except OBSTACLES as why:
-        stages.withhold(str(why))
-    return SimpleNamespace(rows=stages.rows(known), findings=stages.findings)
+    ledger = engine.ledger
+    has_worked = has_ended(order.new_version_alone(known, installation), first) and has_ended(
+        order.with_the_rows(known)
+    )
+    if has_worked and not ledger.findings_in(stages.MIGRATION):
+        has_ended(order.without_the_rows(known, ledger))
+    gaps = [*unjudged(known.new)] if known.new.runs else []
+    return SimpleNamespace(rows=stages.rows_of(ledger, gaps), findings=stages.distinct_findings(ledger))

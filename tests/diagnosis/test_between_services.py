@@ -305,9 +305,9 @@ def test_a_page_that_outlasts_a_refusal_does_not_count_as_answering(struck, stat
 
 def test_a_refusal_that_was_not_carried_out_says_nothing(monkeypatch):
     monkeypatch.setattr(refused_reads, "plan_of", mock.Mock())
-    steps = refused_reads._refuse(mock.Mock(), mock.Mock())
+    steps = refused_reads._refuse(mock.Mock(), mock.Mock(), mock.Mock())
     next(steps)
-    with pytest.raises(StopIteration, match="NEEDLESS"):
+    with pytest.raises(StopIteration, match="NotApplicable"):
         steps.send(replace(seen(), hit=False))
 
 

@@ -14,6 +14,8 @@ from polyarch.diagnosis.checks.writes.calls import overlaps
 from polyarch.diagnosis.checks.writes.calls.coverage import gaps_under_load
 from polyarch.diagnosis.checks.writes.calls.pairs import Pair, twice
 from polyarch.diagnosis.checks.writes.kinds import faults, old_pages, races, repeats, retries, swaps
+from polyarch.diagnosis.engine.queue import Engine
+from polyarch.diagnosis.findings.record import Diagnosis
 from polyarch.diagnosis.lab.journeys import selection
 from polyarch.diagnosis.lab.journeys.controls import Controls
 from polyarch.diagnosis.lab.runner.plans import Sent
@@ -84,10 +86,12 @@ def test_a_serial_order_that_cannot_be_observed_clears_neither_request():
     other = system.show("POST /tip")
     order = Sent(write), Sent(other)
     altering(system, lambda plan, _: plan.sent == order and not plan.aims and {"gap": "db is away"})
-    for experiment in system.plan(races.KIND):
-        if experiment.request == PAY:
-            experiment.run()
-    del system.loop.ledger.entries[2:]  # those of the other request
+    system.plan(races.KIND).breadth.writes.remove(other)  # only the experiments of the first request
+    system.engine, system.results._writes = Engine(), [write]
+    system.results.engine = system.engine
+    system.engine.plan(system.breadth.experiments())
+    system.breadth.writes.append(other)
+    system.run()
     assert "db is away" in reasons(system, other.name)
     assert not any(plan.aims and plan.sent == order for plan in system.plans)
 
@@ -98,9 +102,13 @@ def test_a_serial_order_that_cannot_be_observed_clears_neither_request():
 )
 def test_a_request_that_stops_working_after_its_faults(kind, reason):
     system, write = shown()
-    for experiment in sorted(system.plan(faults.KIND, kind.KIND), key=lambda planned: not planned.call):
-        experiment.run()
-        write.untested = "it is broken"
+
+    def stop_working(experiment):
+        if experiment.kind == faults.KIND.name:
+            write.untested = "it is broken"
+
+    system.plan(faults.KIND, kind.KIND).engine.after = stop_working
+    system.run()
     assert reason in reasons(system)
 
 
@@ -127,7 +135,7 @@ def test_the_calls_that_a_quick_run_leaves_out_after_a_wedge():
 def test_a_visit_that_an_unclear_race_has_ended():
     system, write = shown()
     system.plan()
-    doubt = next(overlaps._abandon(system.loop.notes, Pair(write, Sent(write)), [write.usual], write.seen))
+    doubt = next(overlaps._abandon(system.check.notes, Pair(write, Sent(write)), [write.usual], write.seen))
     assert "afterwards its visit no longer works" in doubt.gaps[0].reason
 
 
@@ -162,7 +170,7 @@ def test_rows_that_no_call_has_written(reason):
     system, write = shown()
     system.visitor.sqlite.obstacles = {}
     write.note(replace(write.seen, changes=(Change("web", "bills", "row", "1", None, '{"cents": 7}'),)))
-    system.plan()
+    system.plan().breadth.begun.append(write)
     assert reason in reasons(system)
 
 
@@ -177,7 +185,7 @@ def test_a_worker_that_doubles_its_calls_by_itself():
     job = Timed(Call(PAY, "clerk", "db", "delivery"), 2, 2, asked=False)
     charges = [Timed(Call(PAY, "clerk", "bank", "POST /", n), 3, 3, http=Http("same")) for n in (1, 2)]
     write.note(replace(write.seen, calls=(*write.seen.calls, job, *charges)))
-    system.plan()
+    system.plan().breadth.begun.append(write)
     assert "sends the same POST / 2 times" in reasons(system)
 
 
@@ -185,8 +193,8 @@ def test_what_was_shown_but_not_tested():
     system, write = shown()
     system.test().watcher.unwatched = 1
     system.results.ignored, system.results.playing.problems = (), lambda: {"POST /step": "it gets 409"}
-    system.loop.runner.learner.failed["POST /visit"] = "it never succeeds"
-    system.loop.runner.learner.rare.append(Call("POST /rare", "web", "db", "UPDATE prizes"))
+    system.lab.runner.learner.failed["POST /visit"] = "it never succeeds"
+    system.lab.runner.learner.rare.append(Call("POST /rare", "web", "db", "UPDATE prizes"))
     write.remembered.add(Place("db", "thumbnails"))
     gaps = {gap.request for gap in system.record.calls.gaps}
     assert gaps == {PAY, "POST /step", "POST /visit", "POST /rare", "later requests"}
@@ -213,7 +221,7 @@ def test_more_kinds_of_write_than_a_run_takes(monkeypatch):
 def test_a_write_that_does_something_else_after_a_rewind(serve, reason):
     system, write = shown()
     system.serve = serve
-    controls = Controls(system.origin, works_later=False, can_go_on=lambda: True)
+    controls = Controls(system.origin, [write], (), has_workers=False)
     asyncio.run(controls.with_more_effort(system, write))
     assert reason in write.untested
 
@@ -241,22 +249,19 @@ def test_a_race_that_sqlite_has_spoiled(hold, answer, caveat):
 
 def test_a_run_that_ends_before_any_experiment_is_undecided(monkeypatch):
     system, _ = shown()
-    system.plan(seconds=0.0)
-    found, system.visitor.users = system.results, mock.Mock()
-    found.subject, found.playing.shown = mock.MagicMock(), []
-    found.playing.steps = []
-    found.invariants.configure_mock(findings=list, recorded=lambda record: record)
-    monkeypatch.setattr(results, "record_of", mock.Mock())
-    monkeypatch.setattr(
-        results, "replace", lambda old, **new: old if "verdicts" in new else replace(old, **new)
-    )
+    system.plan().engine.deadline = 0.0
+    found = system.run().results
+    found.invariants.configure_mock(recorded=lambda record: record)
+    found.playing.shown = []
+    bare = Diagnosis(system="", front="", requests=(), parts=(), run=None)
+    system.lab.is_guessed = False
+    monkeypatch.setattr(results, "record_of_the_journey", lambda *_: bare)
     assert found.record().undecided == (f"the time limit left {PAY} without any experiment", results.NO_WRITE)
 
 
 def test_a_file_that_changed_beside_a_request_costs_no_restart_and_stays_open():
     system, write = shown(lambda *_: None)
     write.note(replace(write.seen, changes=(Change("web", "/data/queue.bin", "file", "", '"a"', '"b"'),)))
-    controls = Controls(system.origin, works_later=False, can_go_on=lambda: True)
-    system.plan()
-    assert asyncio.run(controls.rewound(system, [write], ())) == []
+    system.test(has_controls=True)
+    assert system.restarts == 0
     assert "only once" in reasons(system)

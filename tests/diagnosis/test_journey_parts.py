@@ -8,7 +8,6 @@ from msgspec.structs import replace
 import polyarch as pa
 from polyarch.core import Request, Response
 from polyarch.diagnosis.checks.writes.calls.pairs import first_writes
-from polyarch.diagnosis.engine.series import Experiment, in_turns
 from polyarch.diagnosis.oracle.aims import Call
 from polyarch.diagnosis.oracle.checkers.races import judge_race
 from polyarch.diagnosis.oracle.checkers.repeats import is_repaired_by_a_retry, judge_repeat
@@ -113,15 +112,6 @@ def test_a_half_recognised_repeat_is_told_from_another_object(new, sent, is_cert
     twice = seen("200 200", *once, row("others", id=2, **new))
     found = judge_repeat(usual(seen("200", *once)), usual(twice), f"/x {sent}", has_key=False)
     assert (found and found.is_certain) is is_certain
-
-
-def test_each_request_gets_its_first_fault_and_race_before_any_gets_a_second():
-    planned = [("a", "mute"), ("a", "crash"), ("b", "mute"), ("a", "retry"), ("b", "race")]
-    queues = {"mute": "faults", "crash": "faults", "retry": "faults", "race": "races"}
-    ordered = in_turns(
-        [Experiment("db", way, print, request=name, queue=queues[way]) for name, way in planned]
-    )
-    assert [(one.request, one.way) for one in ordered] == [planned[at] for at in (0, 2, 4, 1, 3)]
 
 
 def test_a_function_may_write_and_two_queries_of_a_table_differ():

@@ -8,10 +8,11 @@ import pytest
 from msgspec.structs import replace
 from test_between_services import CONTEXT, JOB, label, seen, usual
 
-from polyarch.diagnosis.checks.writes.kind import Ending
 from polyarch.diagnosis.checks.writes.kinds import late_jobs
+from polyarch.diagnosis.engine.experiment import Finished, NotApplicable
+from polyarch.diagnosis.engine.steps import Confirm, Doubt
 from polyarch.diagnosis.findings.record import Finding
-from polyarch.diagnosis.lab.steps import Confirm, Doubt, Reference
+from polyarch.diagnosis.lab.steps import Reference
 from polyarch.diagnosis.oracle.checkers import overtaking
 from polyarch.diagnosis.oracle.usual.requests import Usual
 from polyarch.own_systems.feeds.feed import WAITING, Change
@@ -61,7 +62,7 @@ def examine(monkeypatch):
 
         ending = drive(late_jobs._overtake(SimpleNamespace(scope=SimpleNamespace(parts=()), writes=()), pair))
         assert not waiting
-        return said if ending is Ending.JUDGED else ending
+        return said if ending == Finished() else ending
 
     return run
 
@@ -74,8 +75,8 @@ STILL_WAITS = "a job still waited in its queue."
 @pytest.mark.parametrize(
     ("results", "said"),
     [
-        ([None], Ending.NEEDLESS),
-        ([usual(*JOB, status="404")], Ending.NEEDLESS),
+        ([None], NotApplicable()),
+        ([usual(*JOB, status="404")], NotApplicable()),
         ([IN_ORDER, held(BLUE)], []),
         ([IN_ORDER, held(RED), held(RED)], ["late-job"]),
         ([IN_ORDER, held(RED), held(BLUE)], []),

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import itertools
 from functools import partial
 from unittest import mock
 
@@ -10,11 +11,14 @@ from msgspec.structs import replace
 from paper_system import PaperSystem
 
 from polyarch.diagnosis.checks.writes.calls.pairs import twice
-from polyarch.diagnosis.checks.writes.kind import Ending, Inquiry, all_kinds
+from polyarch.diagnosis.checks.writes.kind import Inquiry, all_kinds
 from polyarch.diagnosis.checks.writes.kinds import faults, races, repeats
+from polyarch.diagnosis.engine import driver
+from polyarch.diagnosis.engine.experiment import Finished
 from polyarch.diagnosis.engine.ledger import not_fully_tested
+from polyarch.diagnosis.engine.steps import Confirm
 from polyarch.diagnosis.lab.runner.origins import Fresh
-from polyarch.diagnosis.lab.steps import Confirm, Observe
+from polyarch.diagnosis.lab.steps import Observe
 from polyarch.diagnosis.oracle.observation import Answer, Observation
 from polyarch.report.own_system.writes import kinds_sentences
 
@@ -35,7 +39,7 @@ def shown(serve=pay):
 
 def kind_with(steps):
     return races.KIND._replace(
-        name="new", inquiries=lambda notes: [Inquiry(write, partial(steps, write)) for write in notes.writes]
+        name="new", inquiries=lambda notes, write: [Inquiry(write, partial(steps, write))]
     )
 
 
@@ -50,21 +54,18 @@ def test_a_sound_write_is_cleared_and_its_undisturbed_runs_are_shared():
     ]
 
 
-@pytest.mark.parametrize("left_out", range(5))
+@pytest.mark.parametrize("left_out", range(6))
 def test_any_experiment_that_is_left_out_withholds_an_ok(left_out):
-    system = shown()
-    planned = system.plan()
-    del planned[left_out]
-    for experiment in planned:
-        experiment.run()
-    assert "open" in system.row(PAY)
+    system = shown().plan()
+    advance, numbers = system.engine._advance, itertools.count()
+    system.engine._advance = lambda *job: next(numbers) == left_out or advance(*job)
+    assert "open" in system.run().row(PAY)
 
 
 def test_the_time_limit_ends_an_inquiry_and_leaves_the_run_undecided():
-    system = shown()
-    planned, system.loop.deadline = system.plan(seconds=0.0), 0.0
-    for experiment in planned:
-        experiment.run()
+    system = shown().plan()
+    system.engine.deadline = 0.0
+    system.run()
     assert (system.plans, system.row(PAY)) == ([], UNKNOWN)
     assert "the time limit was reached" in system.record.calls.gaps[0].reason
     assert [*system.results._why_cut_short()] == [f"the time limit left {PAY} without any experiment"]
@@ -83,19 +84,21 @@ def test_a_page_that_meets_the_seal_is_not_blamed_on_the_experiment():
     assert asyncio.run(system.origin._go_on(system, Observation(), [page])) == Observation()
 
 
-def test_a_wait_that_the_time_limit_cuts_short_gives_neither_a_finding_nor_an_ok():
+def test_a_wait_that_the_time_limit_cuts_short_gives_neither_a_finding_nor_an_ok(monkeypatch):
+    monkeypatch.setattr(driver, "time", mock.Mock(monotonic=(clock := mock.Mock(return_value=0.0))))
     system = shown(lambda system, *_: [system.write(table, cents=7) for table in "ab"])
     observe = system.origin.stage.observe
 
     async def slowly(*arguments):
         seen = await observe(*arguments)
         if len(system.plans) > 2:  # the fault, its control, and now its repetition
-            system.loop.deadline = 0.0
+            clock.return_value = 100.0
         arguments[-1](seen)
         return seen
 
     system.origin.stage.observe = slowly
-    assert (system.test().row(PAY), len(system.plans)) == (UNKNOWN, 3)
+    system.plan().engine.deadline = 1.0
+    assert (system.run().row(PAY), len(system.plans)) == (UNKNOWN, 3)
 
 
 def test_a_kind_that_forgets_its_judgement_clears_nothing():
@@ -110,9 +113,9 @@ def test_a_kind_that_overlooks_a_flawed_observation_clears_nothing(flaw):
     system = shown()
 
     def steps(write):
-        with mock.patch.object(system.loop.runner, "perform", return_value=replace(write.seen, **flaw)):
+        with mock.patch.object(system.lab.runner, "perform", return_value=replace(write.seen, **flaw)):
             yield from Observe(twice(write))
-        return Ending.JUDGED
+        return Finished()
 
     assert system.test(*all_kinds(), kind_with(steps)).row(PAY) == "open ok ok ok"
 
@@ -120,7 +123,7 @@ def test_a_kind_that_overlooks_a_flawed_observation_clears_nothing(flaw):
 def test_a_judgement_without_an_observation_clears_nothing(monkeypatch):
     def steps(notes, write):
         yield from ()
-        return Ending.JUDGED
+        return Finished()
 
     monkeypatch.setattr(repeats, "_send_twice", steps)
     assert shown().test().row(PAY) == "ok open ok ok"
@@ -131,7 +134,7 @@ def test_a_wrong_result_that_does_not_repeat_stays_open():
         yield Confirm(
             twice(write), lambda seen: (step for step in ()), [not_fully_tested(PAY, ("race",), "?")]
         )
-        return Ending.JUDGED
+        return Finished()
 
     assert shown().test(*all_kinds(), kind_with(steps)).row(PAY) == "open ok ok ok"
 
@@ -225,9 +228,9 @@ def test_a_fault_that_shares_its_control_is_still_blamed_for_a_wedge(wedging):
 
 def test_only_the_first_of_several_calls_to_a_cache_is_struck():
     system = PaperSystem(lambda system, *_: [system.write(t, n=1) for t in "axyzbw"], ignored=tuple("wxyz"))
-    system.show(PAY)
+    write = system.show(PAY)
     system.plan()
-    assert "".join(aim.call.name[-1] for _, aim in faults.aims(system.loop.notes)) == "axbw"
+    assert "".join(aim.call.name[-1] for aim in faults.aims(system.check.notes, write)) == "axbw"
 
 
 @pytest.mark.parametrize(

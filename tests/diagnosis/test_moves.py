@@ -10,6 +10,7 @@ from paper_moves import PaperMoves
 
 import polyarch as pa
 from polyarch.core import Request, Response
+from polyarch.diagnosis.checks.architectures.crossing import Crossed
 from polyarch.diagnosis.checks.architectures.http_caching import Reuse, reuse_of
 from polyarch.diagnosis.findings.baseline_of_rows import beside, is_ruled_out
 from polyarch.diagnosis.findings.record import Diagnosis
@@ -91,14 +92,13 @@ def test_a_page_may_name_its_instance_but_not_sign_with_its_own_key(move):
 
     verdict = PaperMoves(handle, "GET /about", "POST /login", "GET /me").verdict(move)
     assert causes(verdict) == [("logins-in-memory", "GET /me")]
-    assert "hides any further cause in GET /me" in verdict.gaps[0]
+    assert "hides any further cause in GET /me" in verdict.record.gaps[0]
 
 
 def test_an_outdated_copy_breaks_replicas_and_warm_functions():
     paper = PaperMoves(caching(), *AROUND_A_WRITE)
-    replicas, functions = paper.verdict("replicas"), paper.verdict("functions")
+    replicas, functions = paper.verdict("replicas"), paper.verdict("functions", includes=True)
     assert causes(replicas) == [("stale-copy", "GET /note")]
-    functions.inherit(replicas)
     assert functions.record.works == "no"
 
 
@@ -199,7 +199,7 @@ def test_a_personal_page_that_a_cdn_may_store_is_a_condition(headers, works, bec
 
 def test_an_undecided_race_leaves_the_verdict_open():
     paper = PaperMoves(lambda request: request.rows.append("a"), "POST /note")
-    paper.crossed = steps.Crossed(1, (), ["POST /note"])
+    paper.crossed = Crossed(1, (), ["POST /note"])
     assert paper.verdict("replicas").record.works == "unknown"
 
 

@@ -119,8 +119,11 @@ def test_a_page_that_was_polled_while_its_server_ended_a_saga(table, is_stubborn
 
     system.origin.attempt = attempt
     system.origin.rewind = system.visitor.rewind
-    controls = Controls(system.origin, works_later=True, can_go_on=lambda: True)
-    assert asyncio.run(controls.rewound(system, [write, page], ())) == [page] * is_stubborn
+    controls = Controls(system.origin, system.journey.shown, (), has_workers=True)
+    assert [asyncio.run(controls.is_steady(system, step)) for step in (page, write)] == [
+        not is_stubborn,
+        True,
+    ]
 
 
 @pytest.mark.parametrize(

@@ -2,7 +2,7 @@
 
 import asyncio
 
-from polyarch.diagnosis.engine.shares import Start, shared
+from polyarch.diagnosis.engine.copies import shared
 from polyarch.diagnosis.lab.project_lock import turn
 
 
@@ -15,8 +15,7 @@ def test_the_commands_of_copies_never_overlap(tmp_path):
                     await asyncio.sleep(0.1)
                     log.write(b")")
 
-    with shared(3, lambda share, start: asyncio.run(commands())) as share:
-        share.start(Start(3, 1.0, (), ""))
+    with shared(3, lambda share: asyncio.run(commands()), fixed=True) as share:
         asyncio.run(commands())
-        share.wait(lambda: asyncio.run(asyncio.sleep(0.02)))
+        share.wait(lambda: asyncio.run(asyncio.sleep(0.02)), unclaimed=["anything"])
     assert (tmp_path / "log").read_text() == "()" * 9

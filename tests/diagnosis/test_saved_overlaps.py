@@ -16,8 +16,9 @@ from msgspec.structs import replace
 import polyarch as pa
 from polyarch.diagnosis.checks.writes.calls.overlaps import Raced, alone, serial_orders
 from polyarch.diagnosis.checks.writes.calls.pairs import Pair
-from polyarch.diagnosis.engine.driver import Loop
+from polyarch.diagnosis.checks.writes.results import Results
 from polyarch.diagnosis.lab.runner.plans import Sent
+from polyarch.diagnosis.oracle.call_records import Calls
 from polyarch.diagnosis.oracle.checkers.races import judge_race, unsteady_work
 from polyarch.diagnosis.oracle.checkers.repeats import judge_repeat, work_done_again
 from polyarch.diagnosis.oracle.observation import Context, Observation
@@ -100,23 +101,25 @@ def test_workers_that_have_raced_in_a_sample_clear_nothing():
 
 
 def renew(file):
-    def covered(loop):
+    def covered(results):
+        loop, follow = results.checks[-1], lambda steps: results.engine.follow(results.lab, steps)
         raced = [
             (
-                [one.samples for one in loop.follow(serial_orders(pair, 2))],
-                [one.samples for one in loop.follow(alone(pair, seen, 2))],
+                [one.samples for one in follow(serial_orders(pair, 2))],
+                [one.samples for one in follow(alone(pair, seen, 2))],
                 seen,
             )
             for pair, seen in loop.notes.of(Raced)
         ]
         repeated = [
-            (one.samples, loop.follow(serial_orders(Pair(one, Sent(one)), 2))[0].samples, one.text)
+            (one.samples, follow(serial_orders(Pair(one, Sent(one)), 2))[0].samples, one.text)
             for one in loop.notes.writes
         ]
         found = Saved(loop.runner.visitor.context, raced, repeated)
         file.write_bytes(gzip.compress(msgspec.json.encode(found), mtime=0))
+        return Calls()
 
-    with tempfile.TemporaryDirectory() as folder, mock.patch.object(Loop, "covered", covered):
+    with tempfile.TemporaryDirectory() as folder, mock.patch.object(Results, "_own_calls", covered):
         shutil.copytree(Path(__file__).parents[1] / "systems/projects/overlaps", folder, dirs_exist_ok=True)
         print(pa.break_(f"{folder}/compose.yaml", on="local", fault_kinds=["race"]).text())
 

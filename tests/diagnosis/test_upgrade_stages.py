@@ -12,7 +12,8 @@ from paper_versions import Copy, Version, upgrade
 from polyarch.core import Request, Response
 from polyarch.diagnosis.checks.upgrades.forms import without_fields
 from polyarch.diagnosis.checks.upgrades.references import value_of
-from polyarch.diagnosis.checks.upgrades.verdicts import Stages
+from polyarch.diagnosis.checks.upgrades.stages import rows_of
+from polyarch.diagnosis.engine.ledger import Ledger
 from polyarch.diagnosis.lab.instances.steps import Restore
 from polyarch.diagnosis.lab.instances.version_stage import VersionStage
 from polyarch.diagnosis.lab.runner.changes import Changes, Unreadable
@@ -375,8 +376,7 @@ def test_a_failure_of_the_old_version_is_no_excuse_for_the_new():
 
 
 def test_stages_that_have_not_ended_are_undecided():
-    known = SimpleNamespace(new=SimpleNamespace(runs=[]))
-    assert {(row.works, row.because) for row in Stages().rows(known)} == {("unknown", "the run ended early")}
+    assert {(row.works, row.because) for row in rows_of(Ledger())} == {("unknown", "the run ended early")}
 
 
 @pytest.mark.parametrize(

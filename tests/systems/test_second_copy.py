@@ -1,4 +1,4 @@
-"""``break``: a second copy breaks the calls of a journey, and the first does whatever that one does not."""
+"""``break``: a second copy shares the experiments, and the first does whatever that one does not."""
 
 import json
 import os
@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 import polyarch as pa
-from polyarch.diagnosis.checks.writes.examination import WriteExamination
-from polyarch.diagnosis.checks.writes.results import Results
-from polyarch.diagnosis.engine import second_copy
+from polyarch.diagnosis.checks.writes.kinds import faults
+from polyarch.diagnosis.engine.copies import Share
+from polyarch.diagnosis.lab.runner.changes import Unreadable
 from polyarch.own_systems.stand_ins.records import OutsideHost
 
 pytestmark = [pytest.mark.systems, pytest.mark.usefixtures("namespaces")]
@@ -31,12 +31,13 @@ def assert_complete(found, copies):
 
 
 def instead_of_its_faults(monkeypatch, action):
-    perform = WriteExamination._perform
+    break_call = faults._break_call
+    first = os.getpid()
 
-    def changed(self, *arguments):
-        return action() if self.scope.is_a_share else perform(self, *arguments)
+    def changed(*arguments):
+        return break_call(*arguments) if os.getpid() == first else action()
 
-    monkeypatch.setattr(WriteExamination, "_perform", changed)
+    monkeypatch.setattr(faults, "_break_call", changed)
 
 
 def test_two_copies_give_the_answer_of_one(monkeypatch):
@@ -48,7 +49,6 @@ def test_two_copies_give_the_answer_of_one(monkeypatch):
     assert all(any(call.struck for call in write.calls) for write in found.calls.requests)
 
     shutil.copy(".polyarch/polyarch.yaml", ".")
-    monkeypatch.setattr(second_copy, "_HEAVY", 0.0)
     alone = pa.break_(on="local", workers=1)
     assert_complete(alone, copies=1)
     for saved in found, pa.break_(on="local", workers=2):
@@ -61,29 +61,34 @@ def test_the_first_copy_does_the_work_of_a_second_that_dies(monkeypatch):
 
 
 def test_what_the_second_copy_leaves_undone_is_not_cleared(monkeypatch):
-    instead_of_its_faults(monkeypatch, lambda: None)
-    outcome, host = Results.outcome, OutsideHost(name="bank.example", process="web-0", stopped=1)
+    def fail():
+        raise Unreadable("db is away")
+
+    instead_of_its_faults(monkeypatch, fail)
+    contribute, host = Share.contribute, OutsideHost(name="bank.example", process="web-0", stopped=1)
     monkeypatch.setattr(
-        Results, "outcome", lambda self: outcome(self)._replace(hosts=[host], undecided=["why"])
+        Share,
+        "contribute",
+        lambda self, entries, part: contribute(self, entries, part._replace(hosts=[host], undecided=["why"])),
     )
     found = pa.break_(**TESTS)
     assert found.copies == 2
     assert "why" in found.undecided
     reason = "web was kept from reaching bank.example, so that work was not seen."
     assert reason in [gap.reason for gap in found.calls.gaps]
-    assert {found.verdict(write.request, "partial") for write in found.calls.tested} == {"open"}
+    undone = {gap.request for gap in found.calls.gaps if "db is away" in gap.reason}
+    assert {found.verdict(request, "partial") for request in undone} == {"open"}
 
 
 def only_in_the_second_copy(monkeypatch, line):
-    start = second_copy.FirstCopy.needs_help
+    join = Share.join
 
-    def changed(self, **options):
-        web = Path("web.py")
-        is_needed = start(self, **options)  # the first copy has read its program
+    def changed(self):
+        web = Path("web.py")  # the first copy has read its program
         web.write_text(web.read_text().replace("app.run(", f"{line}\napp.run("))
-        return is_needed
+        join(self)
 
-    monkeypatch.setattr(second_copy.FirstCopy, "needs_help", changed)
+    monkeypatch.setattr(Share, "join", changed)
 
 
 def test_a_write_that_works_differently_there_stays_with_the_first_copy(monkeypatch):

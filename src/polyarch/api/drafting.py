@@ -18,8 +18,7 @@ from polyarch.core import Failure
 from polyarch.core.control import Experimenter
 from polyarch.core.limits import COMPOSE
 from polyarch.core.redaction import is_secret
-from polyarch.diagnosis.checks.writes.examination import Source, fresh_copy
-from polyarch.diagnosis.engine.scope import Scope
+from polyarch.diagnosis.lab.journey_lab import Source, fresh_copy
 from polyarch.diagnosis.lab.journeys.safety import SEND_AGAIN, why_kept_back
 from polyarch.diagnosis.lab.load.first_aid import MIGRATE
 from polyarch.diagnosis.lab.subject import Subject
@@ -143,7 +142,7 @@ class _Drafter:
 
     def _record(self) -> None:
         showing = self.showing
-        with fresh_copy(self.question, Source(people=showing, lifts_the_seal=True), Scope()) as copy:
+        with fresh_copy(self.question, Source(people=showing, lifts_the_seal=True)) as copy:
             copy.show()
         self.unsafe = next(
             (f"for {one.name}, {one.untested}. {one.cure}" for one in copy.journey.shown if one.is_unsafe), ""
@@ -180,7 +179,7 @@ class _Drafter:
         if makes_up_ids:
             secrets |= {f"env:{name}": new for name in journey.writer.secrets if (new := made_up_value(name))}
         try:
-            with fresh_copy(self.question, Source(journey=script), Scope()) as copy:
+            with fresh_copy(self.question, Source(journey=script)) as copy:
                 sandbox = copy.subject.sandbox
                 if why := why_kept_back(sandbox):
                     self.unsafe = f"{why}. {SEND_AGAIN}"

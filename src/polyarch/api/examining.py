@@ -21,7 +21,7 @@ from polyarch.core.suggestions import suggested
 from polyarch.diagnosis.checks.architectures.examination import ALL
 from polyarch.diagnosis.checks.architectures.move import all_moves
 from polyarch.diagnosis.checks.repairs import repaired
-from polyarch.diagnosis.engine.shares import MOST
+from polyarch.diagnosis.engine.copies import MOST
 from polyarch.diagnosis.findings.baseline import judged, read_baseline, unmeasured
 from polyarch.diagnosis.findings.gate import gated, without_ignored_gaps
 from polyarch.diagnosis.findings.of_outages import REPLACE

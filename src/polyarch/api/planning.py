@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import dataclasses
 import itertools
 import math
 import os
@@ -29,11 +28,11 @@ from polyarch.diagnosis.capacity.measuring import measure
 from polyarch.diagnosis.checks.architectures.examination import ALL, MoveExamination, shown_copy
 from polyarch.diagnosis.checks.architectures.findings import some
 from polyarch.diagnosis.checks.architectures.timers import WINDOW
-from polyarch.diagnosis.checks.architectures.verdicts import OBSTACLES
-from polyarch.diagnosis.checks.writes.examination import Source
 from polyarch.diagnosis.engine.scope import Scope
+from polyarch.diagnosis.engine.steps import OBSTACLES
 from polyarch.diagnosis.findings.gate import gated
 from polyarch.diagnosis.findings.record import Diagnosis
+from polyarch.diagnosis.lab.journey_lab import Source
 from polyarch.diagnosis.lab.runner.stopped import reason_and_cure
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.choice import Choice
@@ -94,7 +93,7 @@ class _Clock:
 
     def __init__(self, copy: MoveExamination, began: float, use: Use) -> None:
         self._copy, self._shown = copy, time.monotonic()
-        self._start = min((step.began for step in copy.shown.journey.shown), default=began) - began
+        self._start = min((step.began for step in copy.lab.journey.shown), default=began) - began
         self._left = use.seconds - (self._start if use.browse else self._shown - began)
 
     def deadline(self, share: float) -> float:
@@ -102,13 +101,12 @@ class _Clock:
 
     def allow(self, share: float) -> None:
         """Let the copy begin steps until then.  The longest is a new start, or the watch for timers."""
-        shown, until = self._copy.shown, self.deadline(share) + _GRACE - max(self._start, WINDOW)
-        shown.scope = dataclasses.replace(shown.scope, seconds=until - shown.results.began)
+        self._copy.engine.deadline = self.deadline(share) + _GRACE - max(self._start, WINDOW)
 
     @property
     def is_over(self) -> bool:
         """Whether the copy may begin no further step."""
-        return time.monotonic() > self._copy.shown.results.began + self._copy.shown.scope.seconds
+        return time.monotonic() > self._copy.engine.deadline
 
 
 def check_needs(
@@ -178,7 +176,7 @@ def plan(
                 styles, fixed = _without_a_rewrite(file, architectures)
                 choice = chooser(file, styles, {**fixed, **others}, clock.deadline(_SEARCHING))
                 wanted = demands_of(choice.best) if choice.best else {}
-                copy.verdicts = [verdict for verdict in copy.verdicts if verdict.move.name in wanted]
+                copy.moves = [move for move in copy.moves if move.name in wanted]
                 clock.allow(1.0)
                 if is_learned:
                     copy.try_each()
@@ -207,7 +205,7 @@ def _saved(
 
 
 def _refuse_a_stopped_step(copy: MoveExamination) -> None:
-    for step in copy.shown.journey.shown:
+    for step in copy.lab.journey.shown:
         reason, cure = reason_and_cure(step.seen.gap)
         if cure:
             raise SessionError(f"the journey cannot be measured: at {step.name}, {reason}. {cure}")
@@ -220,7 +218,7 @@ def _measured(copy: MoveExamination, clock: _Clock, *, can_repeat: bool) -> Meas
     except OBSTACLES as why:
         raise SessionError(f"the journey cannot be measured: {why}") from None
     if not measured or not measured.costs:
-        why_not = next(iter(copy.verdicts[0].gaps), "no request succeeds when it is sent again")
+        why_not = next(iter(copy.gaps), "no request succeeds when it is sent again")
         raise SessionError(f"the journey cannot be measured: {why_not}")
     return measured
 
@@ -234,7 +232,7 @@ def _describe(
     )
     if not mix:
         raise BadUse("--mix: the journey has none of the requests in this log")
-    stores, workers = copy.visitor.stores.names, copy.shown.workers
+    stores, workers = copy.visitor.stores.names, copy.lab.workers
     requests = [
         observed(redacted(n), weight, measured.costs[n], stores, workers) for n, weight in mix.items()
     ]

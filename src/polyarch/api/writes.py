@@ -16,10 +16,11 @@ from polyarch.api.showing import Showing
 from polyarch.api.wording import in_words
 from polyarch.diagnosis.checks.architectures.examination import examine_moves
 from polyarch.diagnosis.checks.upgrades.examination import examine_versions
-from polyarch.diagnosis.checks.writes.examination import Source, examine_writes, fresh_copy
+from polyarch.diagnosis.checks.writes.examination import examine_writes
 from polyarch.diagnosis.checks.writes.results import joined
 from polyarch.diagnosis.engine.scope import Scope
 from polyarch.diagnosis.findings.record import Diagnosis, Finding
+from polyarch.diagnosis.lab.journey_lab import Source, fresh_copy
 from polyarch.diagnosis.lab.runner.learning import Request, name_of, names_a_write
 from polyarch.diagnosis.oracle.aims import AT_A_CALL
 from polyarch.experiment.trial.spec import Question
@@ -61,7 +62,7 @@ class WriteTests:
         is_wanted = scope.races or {*scope.ways} & {*AT_A_CALL}
         if scope.traffic or question.runtime == "cluster" or not is_wanted:
             if self.showing and job.is_guessed:  # no write is tested, but the load needs the steps
-                with fresh_copy(question, source, scope) as copy:
+                with fresh_copy(question, source) as copy:
                     copy.show()
             if not scope.traffic:
                 self._give_the_journey(job, source)

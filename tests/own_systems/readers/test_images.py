@@ -165,7 +165,7 @@ def test_redis_keeps_the_users_settings_last_so_that_they_win(project) -> None:
     [
         ("--replSet rs0", ("--dbpath=/data/db", "--bind_ip_all", "--nounixsocket")),
         ("--bind_ip_all", ("--dbpath=/data/db", "--nounixsocket")),
-        ("--bind_ip localhost,db --dbpath /d", ()),
+        ("--bind_ip localhost,db --dbpath /d --unixSocketPrefix /d", ()),
     ],
 )
 def test_mongod_gets_no_option_twice(project, monkeypatch, given, added) -> None:

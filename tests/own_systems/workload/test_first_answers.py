@@ -7,7 +7,6 @@ import sys
 import pytest
 
 import polyarch as pa
-from polyarch.diagnosis.engine.series import Experiment
 from polyarch.diagnosis.lab.load.guessing import Guesser
 from polyarch.diagnosis.lab.load.users import Scripted
 from polyarch.diagnosis.lab.subject import Subject
@@ -129,7 +128,7 @@ def test_users_slow_down_for_a_rate_limit_or_else_there_is_no_verdict(tmp_path):
         assert (users.rate <= 8, control.usual.unsteady) == (True, "")
         caveats = Caveats(control)
         trial.perform(lambda x: users.visit(x, *control.subject.job.scripts_for(["POST /use-up"])))
-        caveats.after(Experiment("web", "crash", print))
+        caveats.after("web", "crash")
     assert caveats.spoilt == {("web", "crash"): "a rate limit refused requests (429)"}
 
 

@@ -1,8 +1,7 @@
-"""The one loop that performs all experiments with single requests.
+"""Schedules the experiments of all checks, confirms their findings, and keeps their verdicts.
 
-A ``kind`` of experiment does no I/O.  Its next plan often depends on what the last one has shown, so it is
-written as generators: they yield ``steps``, which are plain data, and get observations back.  The ``driver``
-performs the steps, and keeps what is known in ``notes``.
+An ``experiment`` is a generator of ``steps`` without any I/O.  The ``queue`` decides which comes next, and
+shares them among ``copies`` of the system.  The ``driver`` performs their steps.
 
-No kind can clear a request by saying nothing.  The ``ledger`` counts every inquiry as a gap until it has
-ended with a judgement of valid observations."""
+No experiment can clear anything by saying nothing.  The ``ledger`` counts each as a gap until it has ended
+with a judgement of valid observations."""

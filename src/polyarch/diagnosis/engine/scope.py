@@ -69,8 +69,6 @@ class Scope:
     """The names of ``--as``.  With any, only those architectures are tried."""
     older: Older | None = None
     """The version of ``--since``.  With it, only the upgrade is tried."""
-    is_a_share: bool = False
-    """Whether this is a further copy, which only takes faults from the first."""
 
     @property
     def ways_at_calls(self) -> list[str]:
@@ -80,6 +78,11 @@ class Scope:
         if self.rewinds and tuple(self.ways) == USUAL:
             return [*AT_A_CALL]
         return [way for way in AT_A_CALL if way in self.ways]
+
+    @property
+    def has_extras(self) -> bool:
+        """Whether a journey gets more experiments than in a plain ``break``, although the user named none."""
+        return self.rewinds and tuple(self.ways) == USUAL and not (self.quick or self.call or self.pair)
 
     @property
     def is_thorough(self) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Iterable, Sequence
 from typing import Any
 
@@ -89,6 +90,26 @@ def _merged_calls(first: Calls, others: Sequence[Calls]) -> Calls:
     )
     found = found.plus(Calls(made=tuple(name for calls in others for name in calls.made)))
     return found.with_gaps(gap for gap in gaps if gap not in first.gaps)
+
+
+def combined_calls(of_each_copy: Sequence[Calls]) -> Calls:
+    """The record of copies that have shared the writes of a journey.  Two may have struck the same write."""
+    if len(of_each_copy) == 1:
+        return of_each_copy[0]
+    calls = functools.reduce(Calls.plus, of_each_copy)
+    by_name: dict[str, list[RequestCalls]] = {}
+    for request in calls.requests:
+        by_name.setdefault(request.request, []).append(request)
+    requests = tuple(with_faults_of(same[0], same[1:]) for same in by_name.values())
+    return replace(
+        calls,
+        requests=requests,
+        hit=calls_hit(requests),
+        limits=tuple(dict.fromkeys(calls.limits)),
+        gaps=tuple(dict.fromkeys(calls.gaps)),
+        unjudged=tuple(dict.fromkeys(calls.unjudged)),
+        raced_workers=tuple(sorted({*calls.raced_workers})),
+    )
 
 
 def with_faults_of(request: RequestCalls, others: Sequence[RequestCalls]) -> RequestCalls:

@@ -16,7 +16,6 @@ from msgspec.structs import replace
 from polyarch.core import Verdict
 from polyarch.core.printable import printable
 from polyarch.core.redaction import redacted_data, redacted_field
-from polyarch.diagnosis.engine.series import Experiment, Series
 from polyarch.diagnosis.findings.of_outages import Repeat
 from polyarch.diagnosis.findings.record import INVARIANT, Diagnosis, Finding
 from polyarch.diagnosis.lab.project_lock import turn
@@ -50,7 +49,7 @@ class _State:
     error: str = ""
 
 
-class Invariants(Series):
+class Invariants:
     """The invariants of a running system."""
 
     def __init__(self, trial: Trial, stores: Stores, repeat: Repeat = lambda part, way: "") -> None:
@@ -64,15 +63,14 @@ class Invariants(Series):
         self.is_rewound = False
         """Whether the stores are put back after each look, so that nothing heals and nothing lasts."""
 
-    def planned(self) -> tuple[()]:
+    def begin(self) -> None:
+        """Evaluate them before any fault."""
         self.look(self.blame(self.subject.system.front_service, "", "Without any fault"), -1)
         self._looked = False
-        return ()
 
-    def after(self, experiment: Experiment) -> None:
+    def after(self, part: str, way: str) -> None:
         """An experiment that can name its fault more exactly has called ``look`` itself."""
-        if not self._looked and experiment.way not in ("retry", "race"):
-            part, way = experiment.part, experiment.way
+        if not self._looked and way not in ("retry", "race"):
             self.look(self.blame(part, way, f"After the {way} of {part}"))
         self._looked = False
 

@@ -1,15 +1,17 @@
-"""What a kind of experiment can ask of the loop.  ``seen = yield from Observe(plan)`` takes a step."""
+"""What an experiment can ask of the lab.  ``seen = yield from Observe(plan)`` takes a step.
+
+These steps are about single requests.  Those in ``instances/`` act on the programs."""
 
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Callable, Generator, Sequence
-from typing import Any, Generic, TypeAlias, TypeVar
+from collections.abc import Generator, Sequence
+from typing import Any, ClassVar, Generic, TypeAlias, TypeVar
 
 from polyarch.diagnosis.findings.record import Finding
+from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.runner.learning import Request
 from polyarch.diagnosis.lab.runner.plans import Patience, Plan, Sequel, no_patience, no_sequel
-from polyarch.diagnosis.oracle.call_records import Gap
 from polyarch.diagnosis.oracle.checkers.pages import PageDifference
 from polyarch.diagnosis.oracle.observation import Observation
 from polyarch.diagnosis.oracle.usual.requests import Usual
@@ -18,13 +20,25 @@ T = TypeVar("T")
 
 
 class Step(Generic[T]):
-    """An order to the loop, whose result has the type ``T``."""
+    """An order, whose result has the type ``T``."""
+
+    is_new_work: ClassVar[bool] = True
+    """Whether it must not begin after the time limit.  Other steps complete what has been observed."""
 
     def __iter__(self) -> Generator[Step[Any], T, T]:
         return (yield self)
 
 
 Steps: TypeAlias = Generator[Step[Any], Any, T]
+
+
+@dataclasses.dataclass(frozen=True)
+class Control(Step[bool]):
+    """Make sure that a write of the journey does its work again after a rewind, and say whether it does."""
+
+    write: Shown
+    may_restart: bool = False
+    """Whether the programs may be restarted for it, and the journey be replayed."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -47,24 +61,10 @@ class Reference(Step[Usual | None]):
 
 
 @dataclasses.dataclass(frozen=True)
-class Confirm(Step[Finding | None]):
-    """Repeat a plan whose result was wrong.  What ``judge`` finds in the repetition is reported."""
-
-    plan: Plan
-    judge: Callable[[Observation], Steps[Finding | None]]
-    otherwise: Sequence[Gap]
-    """What stays open if it finds nothing."""
-    patience: Patience = no_patience
-    references: Sequence[Plan] = ()
-    """The undisturbed plans with which the later pages are compared."""
-    later: Sequence[Request] | None = None
-    """The steps with which the journey goes on, if ``judge`` compares their pages itself."""
-
-
-@dataclasses.dataclass(frozen=True)
 class ComparePages(Step[list[PageDifference] | None]):
     """Give the differences from the nearest of these undisturbed plans, or None if they are unknown."""
 
+    is_new_work = False
     references: Sequence[Plan]
     later: Sequence[Request]
     """The first steps with which ``seen`` has gone on."""
@@ -72,23 +72,10 @@ class ComparePages(Step[list[PageDifference] | None]):
 
 
 @dataclasses.dataclass(frozen=True)
-class Doubt(Step[None]):
-    """Withhold ``ok``."""
-
-    gaps: Sequence[Gap]
-
-
-@dataclasses.dataclass(frozen=True)
-class Note(Step[None]):
-    """Keep a value for ``Notes.of``."""
-
-    value: object
-
-
-@dataclasses.dataclass(frozen=True)
 class CheckInvariants(Step[None]):
     """Evaluate the user's invariants in the state that the latest plan has left."""
 
+    is_new_work = False
     premise: Finding
     number: int = 0
 
@@ -97,6 +84,7 @@ class CheckInvariants(Step[None]):
 class LearnMore(Step[None]):
     """Before an odd result counts: a value may have been steady by chance, or a rare timer was missed."""
 
+    is_new_work = False
     request: Request
     seen: Observation
 
@@ -105,6 +93,7 @@ class LearnMore(Step[None]):
 class WaitedInVain(Step[None]):
     """Give something less patience from now on."""
 
+    is_new_work = False
     awaited: object
 
 
@@ -117,7 +106,7 @@ class Suspects(Step[list[Plan]]):
 
 @dataclasses.dataclass(frozen=True)
 class Abandon(Step[None]):
-    """Give up a visit that an experiment has broken for good.  Its finding cannot be repeated."""
+    """Give up a visit that an experiment has broken for good."""
 
+    is_new_work = False
     request: Request
-    finding: Finding | None

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import msgspec
 
-from polyarch.diagnosis.engine.series import Experiment, Series
 from polyarch.diagnosis.findings.record import Diagnosis, Finding
 from polyarch.diagnosis.outages.runner.control import ControlRun
 from polyarch.own_systems.workload.job import CONFIRMED, ONCE
@@ -16,7 +15,7 @@ _FEW = 3
 """Fewer requests that were set aside do not spoil an experiment, if most of its requests count."""
 
 
-class Caveats(Series):
+class Caveats:
     """Withdraws the verdict of an experiment whose requests were refused for reasons of their own."""
 
     def __init__(self, control: ControlRun) -> None:
@@ -30,10 +29,11 @@ class Caveats(Series):
         aside, counted = self.users.set_aside[self._aside :], len(self.users.history) - self._counted
         return NO_VERDICT[aside[-1].code] if len(aside) >= _FEW or 10 * len(aside) > counted else ""
 
-    def after(self, experiment: Experiment) -> None:
+    def after(self, part: str, way: str) -> None:
+        """Look at the requests that an experiment has met."""
         trial = self.control.trial
         if why := self._hindrance():
-            self.spoilt[experiment.part, experiment.way] = why
+            self.spoilt[part, way] = why
         if self.users.set_aside[self._aside :]:
             trial.perform(self.users.slow_down)
         self.renewals = trial.perform(lambda x: x.client.renewals())

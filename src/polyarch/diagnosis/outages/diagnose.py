@@ -13,42 +13,45 @@ import functools
 import time
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Sequence
-from typing import cast
+from typing import NamedTuple, cast
 
 import msgspec
 
-from polyarch.diagnosis.engine.agenda import Agenda
-from polyarch.diagnosis.engine.driver import Loop
+from polyarch.diagnosis.checks.writes import visits
+from polyarch.diagnosis.engine.copies import MOST, Share, affordable, shared
+from polyarch.diagnosis.engine.experiment import Experiment
+from polyarch.diagnosis.engine.queue import Engine
 from polyarch.diagnosis.engine.scope import Scope as Scope
-from polyarch.diagnosis.engine.series import Experiment, Series, in_turns
-from polyarch.diagnosis.engine.shares import Contribution, Share, Start, affordable, shared
 from polyarch.diagnosis.findings.of_outages import Findings
 from polyarch.diagnosis.findings.outside import Outside
 from polyarch.diagnosis.findings.record import Costs as Costs
 from polyarch.diagnosis.findings.record import Diagnosis as Diagnosis
 from polyarch.diagnosis.findings.record import Part as Part
 from polyarch.diagnosis.lab.invariants import Invariants
-from polyarch.diagnosis.lab.journeys.locating import with_lines
+from polyarch.diagnosis.lab.journeys.locating import trace, with_lines
 from polyarch.diagnosis.lab.load.guessing import way_out
 from polyarch.diagnosis.lab.load.users import Scripted, Users
-from polyarch.diagnosis.lab.runner.perform import Runner
+from polyarch.diagnosis.lab.time_limit import TOO_LATE
 from polyarch.diagnosis.oracle.aims import AT_A_CALL
 from polyarch.diagnosis.oracle.usual.costs import service_of
 from polyarch.diagnosis.oracle.usual.system import UsualSystem
 from polyarch.diagnosis.oracle.ways import EVENTS, POWER, USUAL
 from polyarch.diagnosis.outages.caveats import Caveats
 from polyarch.diagnosis.outages.judging import Judge
+from polyarch.diagnosis.outages.load_lab import LoadLab
 from polyarch.diagnosis.outages.runner.audits import Auditor
 from polyarch.diagnosis.outages.runner.control import ControlRun
 from polyarch.diagnosis.outages.runner.events import can_happen
+from polyarch.diagnosis.outages.runner.perform import Runner
 from polyarch.diagnosis.outages.runner.steady import SteadyLoad
+from polyarch.diagnosis.outages.single_calls import SingleCalls
 from polyarch.diagnosis.outages.summary import Calm, Summary
 from polyarch.diagnosis.outages.traffic import Traffic
-from polyarch.diagnosis.outages.whole_parts import WholeParts, planned_outages
+from polyarch.diagnosis.outages.whole_parts import KILLS, WholeParts, planned_outages
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
-from polyarch.experiment.workers.pool import can_fork
+from polyarch.experiment.workers.pool import can_fork, cores
 from polyarch.own_systems.stand_ins.records import attempts_in
 from polyarch.own_systems.system import OwnSystem
 from polyarch.own_systems.workload.hindered import refuse_a_hindered_load
@@ -56,6 +59,15 @@ from polyarch.runtimes.base import SessionError as SessionError
 
 _AT_A_CALL, _BRIEF, _LONG = 1.0, 7.0, 25.0
 """Seconds that an experiment is expected to take; the last value: if it waits for timeouts."""
+
+
+class _Start(NamedTuple):
+    """What the first copy has proved, and the others must find too."""
+
+    copies: int
+    rate: float
+    requests: Sequence[str]
+    logs: str
 
 
 def diagnose(
@@ -72,8 +84,9 @@ def diagnose(
     scope = dataclasses.replace(scope, ways=("crash",), quick=True) if quick else scope
     is_alone = scope.traffic or scope.call or question.runtime == "cluster" or not can_fork()
     further = functools.partial(_further_copy, question, scope, time.monotonic())
+    copies = 1 if is_alone else scope.copies or min(3 * cores(), MOST // 2)
     with (
-        shared(1 if is_alone else scope.copies, further) as share,
+        shared(copies, further, fixed=bool(scope.copies)) as share,
         _examiner(question, scope, share) as first,
     ):
         return first.run(early)
@@ -91,28 +104,27 @@ def _examiner(question: Question, scope: Scope, share: Share) -> Iterator[Examin
             users.close()
 
 
-def _further_copy(
-    question: Question, scope: Scope, began: float, share: Share, start: Start
-) -> Contribution | None:
+def _further_copy(question: Question, scope: Scope, began: float, share: Share) -> None:
     """A copy takes part only if the same requests work in it as in the first."""
+    start: _Start = share.awaited("start")
+    if share.number >= start.copies:
+        return
+    share.join()
     system = cast("OwnSystem", question.architecture).with_values(
         logs=f"{start.logs}/copy-{share.number + 1}"
     )
     question = dataclasses.replace(question, architecture=system, rate=start.rate, progress=lambda *_: None)
-    scope = dataclasses.replace(
-        scope, seconds=scope.seconds - (time.monotonic() - began), races=False, is_a_share=True
-    )
+    scope = dataclasses.replace(scope, seconds=scope.seconds - (time.monotonic() - began), races=False)
     with _examiner(question, scope, share) as examiner:
         examiner.control.requests.allow_writes(scope.baseline)
         examiner.prove(None)
         if sorted(examiner.usual.durations) != start.requests or examiner.usual.failing(0.0):
-            return None
+            return
         try:
             record = examiner.examine()
         except Interrupted as interrupted:
             record = interrupted.record
-    done = examiner.agenda.done
-    return Contribution(record, [one.key for one in done]) if done else None
+        examiner.engine.contribute(record)
 
 
 class Examiner(Auditor):
@@ -122,7 +134,12 @@ class Examiner(Auditor):
         super().__init__(trial, users)
         self.scope, self.share = scope, share or Share()
         self.control = ControlRun(trial, users)
-        self.loop: Loop | None = None
+        self.engine = Engine(self.share, is_thorough=scope.is_thorough)
+        self.engine.deadline = trial.began + scope.seconds
+        self.calls: SingleCalls | None = None
+        self._has_killed_the_stores = False
+        self._working: list[str] = []
+        """The kinds of request that have worked before the latest experiment."""
         self.final: tuple[dict[int, Counter[str]], int | None] | None = None
         """The result of ``final_work``, if power cuts follow."""
         self.remarks: list[str] = []
@@ -131,9 +148,16 @@ class Examiner(Auditor):
         self.control.requests.allow_writes(self.scope.baseline)
         self.prove(early)
         found = self.examine()
-        if self.loop is None or not self.load.usual:
+        if self.calls is None or not self.load.usual:
             return found
-        return with_lines(found, [self.loop])
+        known = {self.calls.runner: [*self.calls.notes.requests, *self.calls.notes.readers]}
+        try:
+            return with_lines(
+                found, trace(found.findings or (), known, time.monotonic(), self.engine.deadline)
+            )
+        except KeyboardInterrupt:
+            self.trial.stopped = True
+            raise Interrupted(msgspec.structs.replace(found, interrupted=True)) from None
 
     def examine(self) -> Diagnosis:
         """All experiments, after the proof."""
@@ -144,7 +168,7 @@ class Examiner(Auditor):
                 self.parts.look_without_workers()
                 self.cut_power()
         except KeyboardInterrupt:
-            self.share.interrupt()
+            self.engine.interrupt()
             raise Interrupted(msgspec.structs.replace(self.stop(), interrupted=True)) from None
         return self.record()
 
@@ -175,6 +199,8 @@ class Examiner(Auditor):
 
     def start_copies(self) -> None:
         """Copies must not meet, so a system that reaches anything outside its run gets none."""
+        if self.share.number:
+            return
         copies, sandbox = len(self.share.forks) + 1, self.subject.sandbox
         if copies > 1 and (why := way_out(sandbox)):
             if self.share.fixed:
@@ -183,20 +209,74 @@ class Examiner(Auditor):
         elif copies > 1 and not self.share.fixed:
             work = sum(_LONG if way in ("pause", "partition") else _BRIEF for _, way in self.experiments())
             work += _AT_A_CALL * len(self.usual.reach.caused) * len({*self.scope.ways} & {*AT_A_CALL})
-            start, busy = time.monotonic() - self.trial.began, self.control.utilisation
-            copies = min(copies, affordable(work, start, busy, sum(self.calm.memory.values())))
-        self.share.start(
-            Start(copies, self.users.rate, sorted(self.usual.durations), sandbox.description.logs)
-        )
+            starting, busy = time.monotonic() - self.trial.began, self.control.utilisation
+            copies = min(copies, affordable(work, starting, busy, sum(self.calm.memory.values())))
+        start = _Start(copies, self.users.rate, sorted(self.usual.durations), sandbox.description.logs)
+        self.share.say("start", start)
+        if copies == 1:
+            self.share.stay_alone()
 
     def break_all(self) -> None:
-        """Disturb single calls, and then whole parts."""
-        self.agenda.series = self.further_series()
-        planned = in_turns([one for series in self.agenda.series for one in series.planned()])
-        self.parts.caller_was_killed = any(one.way == "crash" for one in planned)
+        """Disturb single calls, and then whole parts.  Those come last, because a killed store may lose what
+        requests need."""
+        scope, engine, has_invariants = self.scope, self.engine, bool(self.invariants.states)
+        self.invariants.begin()
+        self.calls = SingleCalls(self.lab, dataclasses.replace(scope, races=scope.races and not scope.only))
+        self.calls.learn()
+        planned = visits.experiments(self.calls, is_shared=not (self.share.is_alone or has_invariants))
+        self.parts.caller_was_killed = any(experiment.fault == "crash" for experiment in planned)
         planned += [self.parts.experiment(part, way) for part, way in self.experiments()]
         self._note_omissions(planned)
-        self.agenda.perform_all(planned, cuts_power=self.cuts_power)
+        if has_invariants:  # only the first breach counts, and a mere repetition may break them for good
+            planned.sort(key=lambda experiment: experiment.fault in ("retry", "race"))
+        self._working, engine.may_take, engine.after = [*self.load.usual], self._may_take, self._look_around
+        engine.plan(self._in_turns(planned))
+        engine.run(self.lab)
+        if not self.share.number:
+            self._note_what_is_left()
+
+    def _in_turns(self, planned: Sequence[Experiment]) -> list[Experiment]:
+        """Beside other copies, each finishes one group before it asks for the next."""
+        firsts: dict[str, int] = {}
+        numbered = []
+        for number, experiment in enumerate(planned):
+            is_shared = experiment.group and not self.share.is_alone
+            turn = firsts.setdefault(experiment.group, number) if is_shared else number
+            numbered.append(dataclasses.replace(experiment, turn=(turn, number)))
+        return numbered
+
+    def _may_take(self, experiment: Experiment) -> bool:
+        """The copy that kills the stores goes straight on to their power cuts.  So it must not be the
+        first, which does what the others leave."""
+        if not self.share.number:
+            return not (self.cuts_power and experiment.group == KILLS)
+        is_due = self._has_killed_the_stores and self.cuts_power and experiment.group != KILLS
+        if is_due and self.share.awaited("start").copies > 2:
+            return False
+        return self.load.usual == self.load.system.durations
+
+    def _look_around(self, latest: Experiment) -> None:
+        """Look at the system after it has recovered from an experiment."""
+        self.invariants.after(latest.part, latest.fault)
+        self.caveats.after(latest.part, latest.fault)
+        self._has_killed_the_stores |= latest.group == KILLS
+        given_up = ", ".join(kind for kind in self._working if kind not in self.load.usual)
+        self._working = [*self.load.usual]
+        if given_up and self.engine.untried and self.load.usual and not self.share.number:
+            self.undecided.append(
+                f"{given_up} never worked again after the {latest.fault} of {latest.part}, so later "
+                "experiments could not use it"
+            )
+
+    def _note_what_is_left(self) -> None:
+        self.remarks += [f"a further copy has failed: {why}" for why in self.share.failures[:1]]
+        for entry in self.engine.ledger:
+            if entry.obstacle and not entry.decides:
+                self.undecided.append(f"the {entry.key} has no result: {entry.obstacle}")
+        if waiting := self.engine.untried:
+            left = ", ".join(f"{experiment.fault} of {experiment.part}" for experiment in waiting[:3])
+            more = f" and {len(waiting) - 3} more" if len(waiting) > 3 else ""
+            self.undecided.append(f"{self.lab.obstacle or TOO_LATE}, so these were not tried: {left}{more}")
 
     def cut_power(self) -> None:
         """End the usual diagnosis with a power cut of each store."""
@@ -209,7 +289,7 @@ class Examiner(Auditor):
         work, checked = self.final or self.final_work()
         if not self.trial.stopped:
             self.outside = self._look_outside()
-        return self.summary.record(work, checked, self.loop)
+        return self.summary.record(work, checked)
 
     def stop(self) -> Diagnosis:
         """The results so far, without another look at the system."""
@@ -236,22 +316,11 @@ class Examiner(Auditor):
     @property
     def summary(self) -> Summary:
         """What assembles the record."""
-        return Summary(self.calm, self.agenda, self.parts, self.outside, self.caveats)
+        return Summary(self.calm, self.engine, self.calls, self.parts, self.outside, self.caveats)
 
     def experiments(self) -> list[tuple[str, str]]:
         """The parts to break as a whole, each with a way."""
         return planned_outages(self.load, self.outside, self.scope)
-
-    def further_series(self) -> list[Series]:
-        """The experiments and checks other than those that break a whole part.  They come first, because a
-        killed store may lose what requests need."""
-        scope = self.scope
-        invariants = Invariants(self.trial, self.stores, scope.repeat)
-        self.loop = Loop(
-            self.runner, invariants, dataclasses.replace(scope, races=scope.races and not scope.only)
-        )
-        self.loop.deadline = self.trial.began + scope.seconds
-        return [invariants, self.loop, self.caveats]
 
     def used_memory(self) -> dict[str, float]:
         """The memory of each service in MB."""
@@ -266,8 +335,9 @@ class Examiner(Auditor):
         self.outside = self._look_outside()
         self.findings = Findings(self.subject, self.scope.repeat, list(usual.fronts), usual.links)
         self.judge = Judge(self.findings, self.runner.loads, self.scope)
-        self.parts = WholeParts(self.runner, self, self.judge, self.scope, self.remarks)
-        self.agenda = Agenda(self.load, self.scope, self.share, self.remarks, self.undecided)
+        self.invariants = Invariants(self.trial, self.stores, self.scope.repeat)
+        self.lab = LoadLab(self.runner, self.invariants, self)
+        self.parts = WholeParts(self.lab, self.judge, self.scope, self.remarks)
 
     def _look_outside(self) -> Outside:
         return Outside(self.subject.wait(self.subject.sandbox.outside_hosts), self.usual.reach)
@@ -289,5 +359,9 @@ class Examiner(Auditor):
         if impossible := [way for way in self.scope.ways if way in EVENTS and not can_happen(self.load, way)]:
             where = "with --traffic" if self.subject.operations else "on a cluster"
             self.remarks.append(f"these cannot be tried {where}: {', '.join(impossible)}")
-        if all(one.way == "retry" for one in planned) and not self.scope.call and not self.scope.has_journey:
+        if (
+            all(one.fault == "retry" for one in planned)
+            and not self.scope.call
+            and not self.scope.has_journey
+        ):
             self.undecided.append("none of the chosen kinds of fault applies to the chosen parts")

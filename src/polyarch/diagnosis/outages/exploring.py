@@ -31,20 +31,20 @@ from polyarch.diagnosis.checks.writes.calls.findings import finding_of
 from polyarch.diagnosis.checks.writes.calls.results import Result
 from polyarch.diagnosis.checks.writes.calls.strikes import strike
 from polyarch.diagnosis.checks.writes.kinds import faults as at_calls
-from polyarch.diagnosis.engine.driver import Loop as CallLoop
 from polyarch.diagnosis.findings.record import Diagnosis, Finding
-from polyarch.diagnosis.lab.invariants import Invariants
 from polyarch.diagnosis.lab.load.users import Scripted
 from polyarch.diagnosis.lab.runner.plans import LoadPlan
 from polyarch.diagnosis.lab.stores import counted, held
-from polyarch.diagnosis.oracle.aims import Aim, parse_call
+from polyarch.diagnosis.oracle.aims import AT_A_CALL, Aim, parse_call
 from polyarch.diagnosis.oracle.call_records import UNJUDGED, Calls
 from polyarch.diagnosis.oracle.checkers.verdicts import verdict_on
 from polyarch.diagnosis.oracle.outages import Observed
 from polyarch.diagnosis.oracle.usual.costs import service_of
 from polyarch.diagnosis.oracle.usual.reach import Proof
 from polyarch.diagnosis.outages.diagnose import Examiner, Scope
+from polyarch.diagnosis.outages.load_lab import Break
 from polyarch.diagnosis.outages.runner.schedules import PROMISES, Fault, Saved, draw, is_cache, suspect
+from polyarch.diagnosis.outages.single_calls import SingleCalls
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.trial.spec import Question
@@ -184,14 +184,14 @@ class _Failure(NamedTuple):
 class _Explorer:
     """Gives a proved system schedules as its experiments."""
 
-    calls: CallLoop
+    calls: SingleCalls
 
     def __init__(self, examiner: Examiner, plan: Plan) -> None:
         self.examiner, self.plan = examiner, plan
         self.trial, self.users, self.load = examiner.trial, examiner.users, examiner.load
         self.subject, self.stores, self.observed = examiner.subject, examiner.stores, examiner.observed
         self.promises = [name for name in PROMISES if name in (plan.promises or PROMISES)]
-        self.invariants = Invariants(self.trial, self.stores)
+        self.invariants = examiner.invariants
         self.struck: dict[int, Done | None] = {}
         """The request that each of the aimed faults has met."""
         self.aimed: dict[int, Result] = {}
@@ -232,9 +232,7 @@ class _Explorer:
             if self.plan.saved:
                 self.examiner.undecided.append(f"the system no longer makes the call {aims[0].call}")
             return
-        if next(reversed(self.schedules), _AIMED) < _AIMED:
-            self.calls.runner.resume(self.calls.notes.writes)
-        result = self.calls.follow(strike(self.calls.notes, request, aims, at))
+        result = self.examiner.engine.follow(self.examiner.lab, strike(self.calls.notes, request, aims, at))
         self.schedules[at], self.aimed[at] = faults, result
         self.struck[at] = self.calls.runner.origin.stage.latest
 
@@ -243,7 +241,7 @@ class _Explorer:
             self.strike_calls(faults)
             return
         before, first = self.load.usual, suspect(self.load, faults)
-        seen = self.examiner.parts.outage(LoadPlan(service_of(first.process), first.way, faults))
+        seen = self.examiner.lab.perform(Break(LoadPlan(service_of(first.process), first.way, faults)))
         self.schedules[at := len(self.observed)] = faults
         self.observed.append(seen)
         self.examiner.look_for_work(seen)
@@ -265,7 +263,7 @@ class _Explorer:
             self.users.close()
         self.blamed, checked = self.examiner.final = self.examiner.final_work()
         self.checked = checked or 0
-        self.calls.runner.review(self.calls.results)
+        self.calls.review()
         return self.examiner.record()
 
     def breaking(self, promise: str) -> dict[int, Finding]:
@@ -298,7 +296,7 @@ class _Explorer:
         if promise == "recovers":
             schedules = counted(len(self.schedules), "schedule")
             return verdict_on(promise, evidence=[schedules] if self.schedules else [], untested=schedules)
-        gaps = [calls.unknown(PROMISES[promise])] if (calls := self.calls.covered()) else []
+        gaps = [calls.unknown(PROMISES[promise])] if (calls := self.calls.under_load()) else []
         evidence, untested = self.evidence(promise)
         return verdict_on(promise, gaps=gaps, evidence=evidence, untested=untested)
 
@@ -395,7 +393,7 @@ class _Explorer:
         return SystemCheck(
             system=self.subject.system.file, on=found.runtime, kind="replay" if plan.saved else "check",
             services=tuple(self.subject.parts), proof=found.proof, schedules=len(self.schedules),
-            requests=len(self.users.history), calls=self.calls.covered(),
+            requests=len(self.users.history), calls=self.calls.under_load(),
             faults=dict(sorted(Counter([*hits, *(one.way for one in faults)]).items())),
             not_killed=tuple(name for name in self.subject.parts if name not in killed), verdicts=verdicts,
             violation=violation, undecided=tuple(dict.fromkeys(undecided)), 
@@ -418,12 +416,13 @@ class _Schedules(Target[Sequence[Fault], None, _Failure, SystemCheck]):
         if self.is_ready:
             x.trial.perform(x.learn_about_the_audit)
         ways = [fault.way for fault in saved.faults if fault.call] if saved else self.plan.ways
-        x.calls = CallLoop(x.examiner.runner, x.invariants, Scope(ways=ways))
-        x.invariants.planned()
+        x.calls = SingleCalls(x.examiner.lab, Scope(ways=ways))
+        x.invariants.begin()
         if self.is_ready:
             x.calls.learn()
-        aims = at_calls.aims(x.calls.notes)
-        self.aims = [] if self.plan.given else [aim for _, aim in aims]
+        notes, order = x.calls.notes, [*AT_A_CALL]
+        aims = [aim for write in notes.writes for aim in at_calls.aims(notes, write)]
+        self.aims = [] if self.plan.given else sorted(aims, key=lambda aim: order.index(aim.way))
 
     def batches(self) -> Iterator[Batch[Sequence[Fault]]]:
         x, plan = self.explorer, self.plan

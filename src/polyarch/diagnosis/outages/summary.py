@@ -10,8 +10,7 @@ import msgspec
 from polyarch.core import Verdict
 from polyarch.core.records import Record
 from polyarch.diagnosis.checks.writes.calls.overlaps import Raced
-from polyarch.diagnosis.engine.agenda import Agenda
-from polyarch.diagnosis.engine.driver import Loop
+from polyarch.diagnosis.engine.queue import Engine
 from polyarch.diagnosis.findings.baseline import weaker_than
 from polyarch.diagnosis.findings.merging import merged, ranked
 from polyarch.diagnosis.findings.needs import needs_of
@@ -28,6 +27,7 @@ from polyarch.diagnosis.outages.caveats import Caveats
 from polyarch.diagnosis.outages.power import with_power_cuts
 from polyarch.diagnosis.outages.runner.control import ControlRun
 from polyarch.diagnosis.outages.runner.events import can_happen
+from polyarch.diagnosis.outages.single_calls import SingleCalls
 from polyarch.diagnosis.outages.whole_parts import WholeParts, planned_outages
 from polyarch.experiment.results.run import BlastRadius, RunRecord, by_kind, operations_of
 from polyarch.experiment.trial.aggregate import never_done
@@ -50,22 +50,28 @@ class Summary:
     """The results of one copy of the system, to which those of the others are added."""
 
     def __init__(
-        self, calm: Calm, agenda: Agenda, parts: WholeParts, outside: Outside, caveats: Caveats
+        self,
+        calm: Calm,
+        engine: Engine,
+        calls: SingleCalls | None,
+        parts: WholeParts,
+        outside: Outside,
+        caveats: Caveats,
     ) -> None:
-        self.calm, self.agenda, self.parts = calm, agenda, parts
+        self.calm, self.engine, self.calls, self.parts = calm, engine, calls, parts
         self.outside, self.caveats = outside, caveats
-        self.scope, self.share, self.load = agenda.scope, agenda.share, agenda.load
-        self.trial, self.subject, self.usual = agenda.trial, agenda.subject, calm.control.usual
+        self.scope, self.share, self.load = parts.scope, engine.share, parts.load
+        self.trial, self.subject, self.usual = parts.trial, parts.load.subject, calm.control.usual
         self.observed, self.judge = parts.auditor.observed, parts.judge
 
-    def record(self, work: dict[int, Counter[str]], checked: int | None, loop: Loop | None) -> Diagnosis:
+    def record(self, work: dict[int, Counter[str]], checked: int | None) -> Diagnosis:
         """``work`` and ``checked`` are the result of ``Auditor.final_work``."""
         findings = self._findings(work, checked or 0)
         exercised = self._exercised(findings, work)
         findings = [self.outside.advised(one) for one in findings]
         findings += self.judge.compared(self.outside.unnoticed(self.observed, self.scope.repeat), None)
-        found = self._completed(self._of_parts(work, checked, findings, exercised), loop)
-        undecided = [*self.agenda.undecided, *self._doubts(exercised), *found.undecided]
+        found = self._completed(self._of_parts(work, checked, findings, exercised))
+        undecided = [*self.parts.auditor.undecided, *self._doubts(exercised), *found.undecided]
         if self.scope.baseline and not self.share.number:
             undecided += weaker_than(found, self.scope.baseline)
         idle = (part.name for part in found.parts if not part.exercised and not part.what)
@@ -79,7 +85,10 @@ class Summary:
 
     def _findings(self, work: dict[int, Counter[str]], checked: int) -> list[Finding]:
         judge = self.judge
-        findings = judge.compared([one for series in self.agenda.series for one in series.findings()], None)
+        findings: list[Finding] = []
+        if self.calls:
+            findings = [*self.parts.lab.invariants.findings(), *self.calls.findings(self.engine.ledger)]
+            findings = judge.compared(findings, None)
         for at, seen in enumerate(self.observed):
             wrong = work.get(at, Counter())
             findings += judge.compared(judge.judged(seen, wrong, checked), seen, wrong["lost"])
@@ -147,27 +156,27 @@ class Summary:
             stores_checked={s.part: held(s.before) for s in self.observed if s.before and s.compared},
         )
 
-    def _completed(self, found: Diagnosis, loop: Loop | None) -> Diagnosis:
-        """With the results of the series, the power cuts and the other copies."""
-        for series in self.agenda.series:
-            found = series.recorded(found)
+    def _completed(self, found: Diagnosis) -> Diagnosis:
+        """With the invariants, the single calls, the power cuts and the other copies."""
+        if self.calls:
+            found = self.calls.recorded(self.parts.lab.invariants.recorded(found), self.engine)
         if found.calls is not None:
             calls = found.calls.with_gaps(gaps_outside(self.outside.hosts, self.load.stores.ignored))
             found = msgspec.structs.replace(found, calls=calls)
         found = with_power_cuts(
             found, self.observed, self.parts.power_cuts, self.judge.findings, self.scope.baseline
         )
-        if others := [one.record for one in self.share.contributions]:
+        if others := [one.result for one in self.share.contributions]:
             found = merged(found, others, planned_outages(self.load, self.outside, self.scope))
-        if found.calls and loop:
-            raced = [pair.first.name for pair, _ in loop.notes.of(Raced)]
+        if found.calls and self.calls:
+            raced = [pair.first.name for pair, _ in self.calls.notes.of(Raced)]
             found = msgspec.structs.replace(found, calls=found.calls.with_visits(raced))
         return found
 
     def examined(self) -> dict[str, tuple[str, ...]]:
         """By kind of fault, the chosen parts for which no experiment is left."""
         left, parts = (
-            {*(one[:2] for one in self.agenda.untried), *self.caveats.spoilt},
+            {*((one.part, one.fault) for one in self.engine.untried), *self.caveats.spoilt},
             self.scope.parts or [*self.subject.parts, *self.outside.stand_ins],
         )
         ways = [

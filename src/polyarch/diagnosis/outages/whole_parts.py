@@ -7,25 +7,37 @@ import functools
 import time
 from collections import Counter
 
+from polyarch.diagnosis.engine.experiment import Conclusion, Experiment, Finished
 from polyarch.diagnosis.engine.scope import Scope
-from polyarch.diagnosis.engine.series import Experiment
-from polyarch.diagnosis.engine.turns import group_of
 from polyarch.diagnosis.findings.outside import Outside
 from polyarch.diagnosis.findings.record import Finding
 from polyarch.diagnosis.lab.load.users import Scripted
-from polyarch.diagnosis.lab.runner.perform import Runner
 from polyarch.diagnosis.lab.runner.plans import LoadPlan
+from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.outages import Observed
-from polyarch.diagnosis.oracle.ways import EVENTS, LATE_START, OF_SINGLE_CALLS, POWER, REFUSALS, WAYS
+from polyarch.diagnosis.oracle.usual.topology import Topology
+from polyarch.diagnosis.oracle.ways import EVENTS, LATE_START, OF_SINGLE_CALLS, POWER, REFUSALS, WAYS, kills
 from polyarch.diagnosis.outages.judging import Judge
+from polyarch.diagnosis.outages.load_lab import Audit, Break, LoadLab
 from polyarch.diagnosis.outages.power import stores_to_cut
-from polyarch.diagnosis.outages.runner.audits import Auditor
 from polyarch.diagnosis.outages.runner.events import applies
 from polyarch.diagnosis.outages.runner.steady import SteadyLoad
 from polyarch.diagnosis.outages.runner.workers import needs_no_workers
 
 _REPETITIONS = 2
 """Number of times that a finding must come again before it counts as new, unless it is about data."""
+KILLS = "kills"
+"""The group of the experiments that kill stores."""
+
+
+def group_of(topology: Topology, part: str, way: str) -> str:
+    """What one store loses may show only at the kill of another.  The timeouts that the pause of a part shows
+    decide for how long it and its replicas are disconnected."""
+    if way == "crash" and topology.services[part].what not in ("", "nginx"):
+        return KILLS
+    if WAYS[way].isolates and not kills(way) and way not in EVENTS:
+        return f"{topology.twins(part)[0]} isolated"
+    return f"{part} {way}"
 
 
 def planned_outages(load: SteadyLoad, outside: Outside, scope: Scope) -> list[tuple[str, str]]:
@@ -56,49 +68,45 @@ def planned_outages(load: SteadyLoad, outside: Outside, scope: Scope) -> list[tu
 class WholeParts:
     """Breaks them, and has the auditor look for the work after each."""
 
-    def __init__(
-        self, runner: Runner, auditor: Auditor, judge: Judge, scope: Scope, remarks: list[str]
-    ) -> None:
+    def __init__(self, lab: LoadLab, judge: Judge, scope: Scope, remarks: list[str]) -> None:
         """It adds to ``remarks`` what has happened only once."""
-        self.runner, self.load, self.trial = runner, runner.load, runner.trial
-        self.auditor, self.judge, self.scope, self.remarks = auditor, judge, scope, remarks
+        self.lab, self.load, self.trial = lab, lab.runner.load, lab.trial
+        self.auditor, self.judge, self.scope, self.remarks = lab.auditor, judge, scope, remarks
         self.caller_was_killed = False
         """Whether faults at single calls come first that may lose work."""
         self.power_cuts: list[tuple[Observed, list[Finding]]] = []
         self.workers_unchecked = False
 
     def experiment(self, part: str, way: str) -> Experiment:
-        """An entry for the agenda."""
-        run = functools.partial(self.break_one, part, way)
-        return Experiment(part, way, run, group_of(self.load.topology, part, way))
+        """The outage of a part."""
+        return Experiment(
+            key=f"{way} of {part}",
+            run=functools.partial(self._break, self._plan(part, way)),
+            part=part,
+            fault=way,
+            group=group_of(self.load.topology, part, way),
+        )
 
-    def break_one(self, part: str, way: str) -> None:
+    def _break(self, plan: LoadPlan) -> Steps[Conclusion]:
         """Break a whole part, and repeat that if a new finding may be chance."""
-        auditor = self.auditor
-        if self.caller_was_killed and not auditor.observed:
-            auditor.blame_no_part()
-        auditor.observed.append(seen := self.broken(part, way))
-        auditor.look_for_work(seen)
+        observed = self.auditor.observed
+        if self.caller_was_killed and not observed:
+            yield Audit(None)
+        seen = yield from Break(plan)
+        observed.append(seen)
+        yield Audit(seen)
         for _ in range(_REPETITIONS):
-            if not self.load.usual or not self.judge.may_be_chance(auditor.observed[-1]):
+            if not self.load.usual or not self.judge.may_be_chance(observed[-1]):
                 break
-            again = self.broken(part, way)
-            auditor.look_for_work(again)
+            again = yield from Break(plan)
+            yield Audit(again)
             if not self.judge.may_be_chance(again) and not again.loss:
-                self.remarks.append(f"{way} of {part} had a new effect once, but not when repeated")
-                auditor.observed[-1] = dataclasses.replace(again, loss=seen.loss)
+                self.remarks.append(f"{plan.way} of {plan.part} had a new effect once, but not when repeated")
+                observed[-1] = dataclasses.replace(again, loss=seen.loss)
+        return Finished()
 
-    def broken(self, part: str, way: str) -> Observed:
-        """One experiment on a whole part."""
-        scope = self.scope
-        return self.outage(LoadPlan(part, way, longest_timeout=scope.longest_timeout, chosen=scope.parts))
-
-    def outage(self, plan: LoadPlan) -> Observed:
-        """What has happened to the parts that a plan breaks."""
-        seen = self.runner.perform(plan).outage
-        self.auditor.check_machines()
-        assert seen is not None
-        return seen
+    def _plan(self, part: str, way: str) -> LoadPlan:
+        return LoadPlan(part, way, longest_timeout=self.scope.longest_timeout, chosen=self.scope.parts)
 
     def look_without_workers(self) -> None:
         """If only the read-backs speak for a broken worker, find out whether they depend on it."""
@@ -118,6 +126,6 @@ class WholeParts:
                 return
             is_store = part in auditor.stores.names or subject.services[part].what == "NATS"
             if is_store and not subject.is_cache(part):
-                seen = self.broken(part, POWER)
+                seen = self.lab.perform(Break(self._plan(part, POWER)))
                 lost, checked = auditor.lost_afterwards()
                 self.power_cuts.append((seen, self.judge.judged(seen, Counter(lost=lost), checked)))

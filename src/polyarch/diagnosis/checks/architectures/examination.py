@@ -5,51 +5,58 @@ from __future__ import annotations
 import contextlib
 import copy
 import dataclasses
+import functools
 import time
+from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from typing import Any, cast
+from typing import TypeVar, cast
 
 from msgspec.structs import replace
 
-from polyarch.diagnosis.checks.architectures import plays, timers
-from polyarch.diagnosis.checks.architectures.crossing import race_across
+from polyarch.diagnosis.checks.architectures import plays, rows, timers
 from polyarch.diagnosis.checks.architectures.findings import some
 from polyarch.diagnosis.checks.architectures.local_state import Cause
 from polyarch.diagnosis.checks.architectures.move import Move, all_moves
 from polyarch.diagnosis.checks.architectures.unchanged import Unchanged
-from polyarch.diagnosis.checks.architectures.verdicts import OBSTACLES, Verdict, follow
-from polyarch.diagnosis.checks.writes.examination import Source, WriteExamination, fresh_copy
-from polyarch.diagnosis.checks.writes.kinds import races
-from polyarch.diagnosis.engine.driver import Loop
+from polyarch.diagnosis.checks.journey_record import record_of_the_journey
+from polyarch.diagnosis.engine.copies import Share
+from polyarch.diagnosis.engine.journey_copies import copies_for, end_of_the_journey, lead
+from polyarch.diagnosis.engine.queue import Engine
 from polyarch.diagnosis.engine.scope import Scope
+from polyarch.diagnosis.engine.steps import OBSTACLES
 from polyarch.diagnosis.findings.baseline_of_rows import beside
 from polyarch.diagnosis.findings.record import Diagnosis, Finding
 from polyarch.diagnosis.lab.instances import steps
-from polyarch.diagnosis.lab.instances.beginnings import beginning_of, calls_at_start, start_together
-from polyarch.diagnosis.lab.instances.stage import MoveStage
-from polyarch.diagnosis.lab.journeys.locating import with_hooks, with_lines
+from polyarch.diagnosis.lab.instances.beginnings import beginning_of, calls_at_start
+from polyarch.diagnosis.lab.journey_lab import JourneyLab, Source, fresh_copy
+from polyarch.diagnosis.lab.journeys.locating import trace, with_hooks, with_lines
 from polyarch.diagnosis.lab.journeys.selection import changes_the_schema
 from polyarch.diagnosis.lab.journeys.shown import Reset, Shown
-from polyarch.diagnosis.lab.runner.changes import Unreadable
 from polyarch.diagnosis.lab.runner.learning import IDLE
+from polyarch.diagnosis.lab.runner.perform import VisitRunner
 from polyarch.diagnosis.lab.runner.visits import QUIET
 from polyarch.diagnosis.lab.steps import Step
 from polyarch.diagnosis.oracle.call_records import Calls
-from polyarch.diagnosis.oracle.observation import Observation
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.settings.resolve import one_line
 from polyarch.experiment.trial.spec import Question
 from polyarch.own_systems.spares import mounts_of, programs_in
 from polyarch.own_systems.system import OwnSystem, as_started
 
+T = TypeVar("T")
 ALL = "all"
 
 
+def _chosen(scope: Scope) -> list[Move]:
+    return [move for move in all_moves().values() if {move.name, ALL} & {*scope.moves}]
+
+
 @contextlib.contextmanager
-def shown_copy(question: Question, source: Source, scope: Scope) -> Iterator[MoveExamination]:
+def shown_copy(
+    question: Question, source: Source, scope: Scope, share: Share | None = None
+) -> Iterator[MoveExamination]:
     """A copy that has seen the journey, and is fit for the architectures of ``scope.moves``."""
-    moves = [move for move in all_moves().values() if {move.name, ALL} & {*scope.moves}]
-    system = copy.copy(cast("OwnSystem", question.architecture))
+    moves, system = _chosen(scope), copy.copy(cast("OwnSystem", question.architecture))
     if any(move.needs_spares for move in moves):
         programs = programs_in(system.description, system.front_service)
         system.doubled = tuple(name for name in programs if name in (scope.parts or programs))
@@ -57,52 +64,71 @@ def shown_copy(question: Question, source: Source, scope: Scope) -> Iterator[Mov
     with one_line():
         _ = system.description  # a mistake under read_replica
     question = with_hooks(dataclasses.replace(question, architecture=system))
-    with fresh_copy(question, source, dataclasses.replace(scope, baseline=None)) as shown:
-        examination = MoveExamination(shown, moves)
+    with fresh_copy(question, source, scope.repeat) as lab:
+        examination = MoveExamination(lab, dataclasses.replace(scope, baseline=None), moves, share)
+        lead(lab, examination.engine.share, mostly_waits=True)
         examination.show()
         yield examination
 
 
 def examine_moves(question: Question, source: Source, scope: Scope) -> Diagnosis:
     """Try those architectures.  ``Interrupted``: Ctrl-C ended the experiments early."""
-    with shown_copy(question, source, scope) as examination:
+    names = {name for move in _chosen(scope) for name in (move.includes, move.name) if name}
+    if len(names) == 1:
+        scope = dataclasses.replace(scope, copies=1)
+    with (
+        copies_for(question, source, scope, functools.partial(_help, scope)) as share,
+        shown_copy(question, source, scope, share) as examination,
+    ):
         try:
             if examination.learn():
                 examination.try_each()
             found = examination.with_lines(examination.record())
-        except Interrupted:
-            raise
         except KeyboardInterrupt:
             examination.trial.stopped = True
+            examination.engine.interrupt()
             raise Interrupted(replace(examination.record(), interrupted=True)) from None
     return beside(found, scope.baseline) if scope.baseline else found
 
 
+def _help(scope: Scope, question: Question, source: Source, share: Share) -> None:
+    """The work of a further copy.  It takes part only if it repeats all steps that the first copy does."""
+    with shown_copy(question, source, scope, share) as examination:
+        if not examination.learn() or not share.awaited("compared") <= examination.compared:
+            return
+        with contextlib.suppress(KeyboardInterrupt):
+            examination.try_each()
+        examination.engine.contribute(None)
+
+
 class MoveExamination:
-    """One copy of a system, with the verdicts so far."""
+    """One copy of a system, with what the unchanged system does there."""
 
     known: Unchanged
 
-    def __init__(self, shown: WriteExamination, moves: Sequence[Move]) -> None:
-        self.shown, self.trial, self.subject, self.visitor = shown, shown.trial, shown.subject, shown.visitor
-        self.stage, self.verdicts = MoveStage(shown.visits), [Verdict(move) for move in moves]
-        self._reached: dict[str, Verdict] = {}
+    def __init__(
+        self, lab: JourneyLab, scope: Scope, moves: Sequence[Move] = (), share: Share | None = None
+    ) -> None:
+        self.lab, self.scope, self.moves = lab, scope, moves
+        self.trial, self.subject, self.visitor, self.stage = lab.trial, lab.subject, lab.visitor, lab.stage
+        self.engine = Engine(share)
+        self.engine.announce = self._announce
+        self.gaps: list[str] = []
+        """Those that all verdicts have."""
         self.remarks: list[str] = []
-        self._components = contextlib.AsyncExitStack()
-        self._calls_at_start = 0
-        self.doing = "the unchanged system"
 
-    def show(self, prepared: Callable[[], Awaitable[None]] | None = None) -> list[str]:
-        """Let the journey happen on the first instances.  ``prepared`` is called after the setup.  Returns
-        the gaps that all verdicts have."""
-        shown, wait, stores, instances = (
-            self.shown,
-            self.subject.wait,
-            self.visitor.stores,
-            self.stage.instances,
-        )
-        self._calls_at_start = wait(lambda: calls_at_start(self.subject))
-        beginning = wait(lambda: beginning_of(stores)) if self._calls_at_start else None
+    def _announce(self, finding: Finding) -> None:
+        """An architecture that is only included has no row of its own."""
+        for move in self.moves:
+            is_inherited = finding.move == move.includes and finding.cause.startswith(move.inherited)
+            if finding.move == move.name or (finding.move and is_inherited):
+                self.lab.source.announce(replace(finding, move=move.name, fault=move.name))
+
+    def show(self, prepared: Callable[[], Awaitable[None]] | None = None) -> None:
+        """Let the journey happen on the first instances.  ``prepared`` is called after the setup."""
+        lab, wait, stores, instances = self.lab, self.subject.wait, self.visitor.stores, self.stage.instances
+        calls = wait(lambda: calls_at_start(self.subject))
+        beginning = wait(lambda: beginning_of(stores)) if calls else None
 
         async def after_the_setup() -> None:
             nonlocal beginning
@@ -115,21 +141,21 @@ class MoveExamination:
                     {table: n for table, n in beginning.rows.items() if now.get(table, 0) >= n}
                 )
 
-        shown.watcher.watches_images = True
-        shown.show(after_the_setup)
-        journey, context = shown.journey.shown, self.visitor.context
+        lab.watcher.watches_images = True
+        lab.show(after_the_setup)
+        self.engine.deadline = end_of_the_journey(lab, self.engine.share) + self.scope.seconds
+        own = [name for name in self.subject.parts if not self.subject.services[name].what]
+        journey, context = lab.journey.shown, self.visitor.context
         installed = max((step.at + 1 for step in journey if _is_an_installer(step)), default=0)
         if installed:
             wait(instances.note_files)
             installer = journey[installed - 1].name
             self.remarks.append(f"{installer} changes the schema, so experiments begin after it")
-        end = self.trial.perform(lambda _: shown.visits.state())
+        end = self.trial.perform(lambda _: lab.origin.state())
         # An installer may go on after its answer, while the browser waits for the first form.
         settled = [step for step in journey[installed:] if not (installed and step.is_read)]
         # The journey can hide late work: in SQLite, or within the next request.  Instances depend on it.
-        is_lively = (
-            instances.doubled or shown.hints or shown.has_workers or context.idle or context.background
-        )
+        is_lively = instances.doubled or lab.hints or lab.workers or context.idle or context.background
         self.known = Unchanged(
             context=context,
             start=next((step.before for step in settled), end),
@@ -137,15 +163,16 @@ class MoveExamination:
             steps=[step for step in journey[installed:] if step.response.status and not step.is_unsafe],
             wait=max([IDLE, *(pause + QUIET for *_, pause in context.pauses)]) if is_lively else 0.0,
             programs=instances.doubled,
-            servers=[name for name in instances.doubled if name not in shown.workers],
+            servers=[name for name in instances.doubled if name not in lab.workers],
             mounts=wait(self._mounts),
+            single=[name for name in own if name not in instances.doubled],
             beginning=beginning,
+            calls_at_start=calls,
+            writes=[write for write in lab.writes if self.scope.takes(write)],
+            scope=self.scope,
             databases=sorted(set().union(*self.visitor.changes.volumes.databases.values())),
         )
-        gaps = [*self._left_out(installed)]
-        for verdict in self.verdicts:
-            verdict.gaps += gaps
-        return gaps
+        self.gaps += self._left_out(installed)
 
     async def _mounts(self) -> dict[str, bool]:
         found: dict[str, bool] = {}
@@ -156,19 +183,17 @@ class MoveExamination:
 
     def _left_out(self, installed: int) -> Iterator[str]:
         """Why the steps that are repeated do not stand for the whole journey."""
-        shown, repeated = self.shown, {step.name for step in self.known.steps}
-        for step in shown.journey.shown:
+        lab, repeated = self.lab, {step.name for step in self.known.steps}
+        for step in lab.journey.shown:
             if step.is_unsafe:
                 yield f"no request is sent again, because {step.untested}. {step.cure}".rstrip(".")
-        lacking = [
-            write for write in shown.results.writes if write.name not in repeated and not write.is_unsafe
-        ]
+        lacking = [write for write in lab.writes if write.name not in repeated and not write.is_unsafe]
         if lacking := [write for write in lacking if not write.is_read and not _is_an_installer(write)]:
             yield f"{some(write.name for write in lacking)} cannot be sent again"
-        yield from (f"{name}: {why}" for name, why in shown.playing.problems().items())
-        if shown.watcher.unwatched:
+        yield from (f"{name}: {why}" for name, why in lab.playing.problems().items())
+        if lab.watcher.unwatched:
             yield "the journey is too long to be watched whole"
-        if shown.results.is_guessed:
+        if lab.is_guessed:
             yield "the requests are guessed; show your own with --browse or --tests"
         if not any(step.seen.answers[0].accepted for step in self.known.steps):
             yield "no step of the journey has succeeded and can be repeated"
@@ -180,96 +205,64 @@ class MoveExamination:
             return False
         try:
             if known.programs:
-                known.idle = cast("Observation", self.perform(steps.WatchIdle(timers.WINDOW)))
-            follow(plays.learn(known), self.perform)
+                known.idle = self.perform(steps.WatchIdle(timers.WINDOW))
+            self.engine.follow(self.lab, plays.learn(known))
         except OBSTACLES as why:
-            for verdict in self.verdicts:
-                verdict.gaps.append(f"the journey cannot be repeated: {why}")
+            self.gaps.append(f"the journey cannot be repeated: {why}")
             return False
         for step in known.steps:
             step.learn([sample.seen for sample in known.samples(step)])
+        if not self.engine.share.number:
+            self.engine.share.say("compared", self.compared)
         return True
 
+    @property
+    def compared(self) -> Counter[str]:
+        """By name, the number of steps that can be judged."""
+        return Counter(step.name for step in self.known.compared)
+
     def try_each(self) -> None:
-        """Reach the verdicts."""
-        for verdict in self.verdicts:
-            self._try(verdict)
-            for finding in verdict.findings:
-                self.shown.source.announce(finding)
+        """Reach the verdicts.  Further copies begin with the slowest architectures, which evens the load."""
+        engine, share, planned = self.engine, self.engine.share, rows.experiments_for(self.moves, self.known)
+        if share.number:
+            planned = [dataclasses.replace(move, turn=(-move.turn[0],)) for move in planned]
+        engine.plan(planned)
+        if share.fixed:
+            share.until_all_are_ready(lambda: self.lab.wait("waiting for the other copies"), engine.deadline)
+        engine.run(self.lab)
 
-    def _try(self, verdict: Verdict) -> None:
-        began, self.doing = time.monotonic(), f"as {verdict.move.name}"
-        if verdict.move.needs_spares and not self.known.programs:
-            verdict.because, verdict.is_untried = "no service is a program of your own", True
-            return
-        verdict.reach(self.known, self.perform)
-        self.subject.wait(self._components.aclose)
-        self._reached[verdict.move.name] = verdict
-        if (included := verdict.move.includes) and not verdict.is_untried:
-            if included not in self._reached:
-                self._try(Verdict(all_moves()[included]))
-            verdict.inherit(self._reached[included])
-        verdict.seconds = time.monotonic() - began
-        if verdict.move.needs_spares:
-            if left := self.stage.instances.left_over:
-                verdict.gaps.append(f"{left[0]} could not be removed for a new instance")
-            own = (name for name in self.subject.parts if not self.subject.services[name].what)
-            if single := [name for name in own if name not in self.known.programs]:
-                verdict.remarks.append(steps.Remark(f"These kept their one instance: {some(single)}."))
-
-    def perform(self, step: Step[Any]) -> object:
-        self.check_the_time()
-        stage, perform, wait = self.stage, self.trial.perform, self.subject.wait
-        match step:
-            case steps.Send():
-                self.trial.phase(f"{self.doing}: {step.step.name}")
-                return perform(lambda x: stage.send(x, step))
-            case steps.Restart():
-                return perform(lambda x: stage.restart(x, step))
-            case steps.Restore(state):
-                return perform(lambda x: stage.origin.rewind(x, state))
-            case steps.RestoreFolder(state, folder):
-                return wait(lambda: self.visitor.changes.rewind_folder(state.stores, folder))
-            case steps.WatchIdle():
-                self.trial.phase(f"{self.doing}: watching the timers")
-                return perform(lambda x: stage.watch_idle(x, step))
-            case steps.OwnFiles():
-                return wait(stage.instances.files_of_the_first)
-            case steps.RaceAcross(run, writes):
-                crossed = race_across(self.shown, stage.instances, run, writes)
-                if not crossed.findings:
-                    self.check_the_time()
-                return crossed
-            case steps.StartAnew():
-                return start_together(self.trial.question, self._calls_at_start)
-            case steps.Attach(component):
-                return wait(lambda: self._components.enter_async_context(component(self.visitor.stores)))
-            case steps.Detach():
-                return wait(self._components.aclose)
-            case steps.Operate(action):
-                return wait(action)
-        raise TypeError(f"{step} is not a step of an architecture")
-
-    def check_the_time(self) -> None:
-        """``Unreadable`` if no further step may begin."""
-        if not self.shown.can_go_on:
-            raise Unreadable(self.visitor.stopped.stranded or "the time limit was reached")
+    def perform(self, step: Step[T]) -> T:
+        """Take a step that decides nothing."""
+        return self.engine.follow(self.lab, iter(step))
 
     def record(self) -> Diagnosis:
         """The record, without targets."""
-        rows, results = tuple(verdict.record for verdict in self.verdicts), self.shown.results
-        may_skip = ALL in self.shown.scope.moves and any(row.works != "untried" for row in rows)
-        open_rows = (
-            row for row in rows if row.works == "unknown" or (row.works == "untried" and not may_skip)
+        ledger, lab = self.engine.ledger, self.lab
+        why = lab.obstacle or self.engine.why_unfinished(is_interrupted=False)
+        untried = {experiment.key for experiment in self.engine.untried}
+        table = tuple(
+            rows.row_of(move, ledger, [*self.gaps, why] if move.name in untried else self.gaps)
+            for move in self.moves
         )
-        findings = [finding for verdict in self.verdicts for finding in verdict.findings]
+        may_skip = ALL in self.scope.moves and any(row.works != "untried" for row in table)
+        open_rows = (
+            row for row in table if row.works == "unknown" or (row.works == "untried" and not may_skip)
+        )
+        findings = [finding for move in self.moves for finding in rows.findings_of(move, ledger)]
         return replace(
-            results.record(), moves=rows, remarks=tuple(self.remarks),
-            compared=tuple(dict.fromkeys(step.name for step in self.known.compared if self.known.runs)),
+            self.bare_record(),
+            moves=table,
+            compared=tuple(self.compared) if self.known.runs else (),
             findings=tuple(sorted(findings, key=lambda finding: finding.severity != "error")),
-            calls=Calls(seconds=round(time.monotonic() - results.began, 1)),
+            calls=Calls(seconds=round(time.monotonic() - lab.ended, 1)),
+            copies=1 + len(self.engine.share.contributions),
             undecided=tuple(f"{row.name}: {row.because}" for row in open_rows),
-        )  # fmt: skip
+        )
+
+    def bare_record(self) -> Diagnosis:
+        """That of the journey alone."""
+        named = [*(write.name for write in self.lab.writes), *self.lab.playing.problems()]
+        return replace(record_of_the_journey(self.lab, self.scope, named), remarks=tuple(self.remarks))
 
     def with_lines(self, found: Diagnosis) -> Diagnosis:
         """The lines are sought in the unchanged system."""
@@ -277,23 +270,21 @@ class MoveExamination:
         wanted = [step for step in self.known.steps if step.name in names]
         if not wanted:
             return found
+        lab, steps = self.lab, [*plays.before(self.known, wanted[-1]), wanted[-1]]
         try:
-            run = follow(
-                plays.play(self.known, [*plays.before(self.known, wanted[-1]), wanted[-1]]), self.perform
-            )
+            run = self.engine.follow(lab, plays.play(self.known, steps))
         except OBSTACLES:
             return found
         for step, outcome in run.items():
             step.before = outcome.before
-        shown = self.shown
-        loop = Loop(shown.runner_for(shown.visits, [*run]), shown.invariants, shown.scope, [races.KIND])
-        loop.learn()
-        found = with_lines(found, [loop])
+        known = {VisitRunner(lab.trial, lab.origin, lab.runner.learner): [*run]}
+        found = with_lines(found, trace(found.findings or (), known, lab.ended, self.engine.deadline))
         lacking = tuple(finding for finding in found.findings or () if not finding.locations)
         for step in run:  # a program that remembers an answer makes its call only after a restart
             step.reset = Reset.RESTART
         remembered = tuple(finding for finding in lacking if finding.cause == Cause.STALE)
-        again = dict(zip(remembered, with_lines(replace(found, findings=remembered), [loop]).findings or ()))
+        traced = trace(remembered, known, lab.ended, self.engine.deadline)
+        again = dict(zip(remembered, with_lines(replace(found, findings=remembered), traced).findings or ()))
         findings = (again.get(finding, finding) for finding in found.findings or ())
         return replace(found, findings=tuple(map(_without_a_bare_call, findings)))
 

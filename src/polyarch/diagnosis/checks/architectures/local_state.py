@@ -13,19 +13,17 @@ from typing import NamedTuple
 from polyarch.diagnosis.checks.architectures.findings import finding, some
 from polyarch.diagnosis.checks.architectures.plays import distinct, probe, rule_out_chance
 from polyarch.diagnosis.checks.architectures.unchanged import Difference, Unchanged
+from polyarch.diagnosis.engine.steps import Report, Require, Withhold
 from polyarch.diagnosis.lab.instances.steps import (
     FIRST,
     SECOND,
     Outcome,
     OwnFiles,
-    Report,
-    Require,
     Restart,
     Restore,
     RestoreFolder,
     Run,
     Send,
-    Withhold,
 )
 from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.steps import Steps

@@ -21,6 +21,8 @@ class Move(NamedTuple):
     """Its place in the table."""
     experiments: Callable[[Unchanged], Steps[str]]
     """Returns the clause that stands in the table unless there is an error, a gap or a condition."""
+    cost: int = 0
+    """Architectures with a lower one are tried first."""
     needs_spares: bool = False
     includes: str = ""
     """An earlier architecture, some of whose bad cases happen in this one too."""

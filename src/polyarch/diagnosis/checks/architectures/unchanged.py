@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
+from polyarch.diagnosis.engine.scope import Scope
 from polyarch.diagnosis.lab.instances.steps import Beginning, Outcome, Run
 from polyarch.diagnosis.lab.journeys.selection import is_lasting_write
 from polyarch.diagnosis.lab.journeys.shown import Shown, State
@@ -64,12 +65,18 @@ class Unchanged:
     """The services that have a second instance."""
     servers: Sequence[str] = ()
     """Those of them that listen on a port."""
+    single: Sequence[str] = ()
+    """The user's programs that have no second instance."""
     mounts: Mapping[str, bool] = dataclasses.field(default_factory=dict)
     """The paths that both instances have mounted, each with whether it holds their code."""
     databases: Sequence[str] = ()
     """The files of SQLite."""
     beginning: Beginning | None = None
     """None if the programs made no call at their first start."""
+    calls_at_start: int = 0
+    writes: Sequence[Shown] = ()
+    """One of each kind."""
+    scope: Scope = dataclasses.field(default_factory=Scope)
 
     def samples(self, step: Shown) -> list[Outcome]:
         """Its undisturbed outcomes."""

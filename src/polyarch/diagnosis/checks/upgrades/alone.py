@@ -15,21 +15,12 @@ from polyarch.diagnosis.checks.upgrades import remedies
 from polyarch.diagnosis.checks.upgrades.forms import form_change
 from polyarch.diagnosis.checks.upgrades.plays import journey, review, send
 from polyarch.diagnosis.checks.upgrades.references import Phase, Turn, Versions, typed_words, value_of
+from polyarch.diagnosis.checks.upgrades.stages import BOTH_VERSIONS
 from polyarch.diagnosis.checks.upgrades.tasks import Installation, choose_the_migration
+from polyarch.diagnosis.engine.steps import Remark, Report, Withhold
 from polyarch.diagnosis.findings.request_names import route_of
-from polyarch.diagnosis.lab.instances.steps import (
-    FIRST,
-    SECOND,
-    Outcome,
-    Remark,
-    Report,
-    Restart,
-    Restore,
-    Run,
-    Send,
-    Withhold,
-)
-from polyarch.diagnosis.lab.instances.version_steps import BOTH_VERSIONS, Deploy, Mark
+from polyarch.diagnosis.lab.instances.steps import FIRST, SECOND, Outcome, Restart, Restore, Run, Send
+from polyarch.diagnosis.lab.instances.version_steps import Deploy, Mark
 from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.runner.changes import Unreadable
 from polyarch.diagnosis.lab.steps import Steps

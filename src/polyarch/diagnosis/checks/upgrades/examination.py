@@ -8,15 +8,16 @@ import dataclasses
 import functools
 import os
 import time
-from collections.abc import Callable, Iterator
-from typing import Any, cast
+from collections.abc import Iterator
+from typing import cast
 
 from msgspec.structs import replace
 
+from polyarch.diagnosis.checks.architectures.examination import MoveExamination
 from polyarch.diagnosis.checks.architectures.findings import some
-from polyarch.diagnosis.checks.architectures.verdicts import OBSTACLES
-from polyarch.diagnosis.checks.upgrades import alone, order
-from polyarch.diagnosis.checks.upgrades.copy import OldInstallation, VersionCopy, old_copy
+from polyarch.diagnosis.checks.architectures.rows import unjudged
+from polyarch.diagnosis.checks.upgrades import order, stages
+from polyarch.diagnosis.checks.upgrades.copy import OldInstallation, old_copy
 from polyarch.diagnosis.checks.upgrades.installation import (
     builders_at_start,
     data_in_the_project,
@@ -24,17 +25,18 @@ from polyarch.diagnosis.checks.upgrades.installation import (
     old_setup,
 )
 from polyarch.diagnosis.checks.upgrades.references import Versions
-from polyarch.diagnosis.checks.upgrades.verdicts import ALL_STAGES, Stages
-from polyarch.diagnosis.checks.writes.examination import Source, fresh_copy
+from polyarch.diagnosis.engine.experiment import Experiment
+from polyarch.diagnosis.engine.queue import Engine
 from polyarch.diagnosis.engine.scope import Scope
+from polyarch.diagnosis.engine.steps import OBSTACLES
 from polyarch.diagnosis.findings.baseline_of_rows import beside
 from polyarch.diagnosis.findings.lines_of_versions import Code
-from polyarch.diagnosis.findings.record import Diagnosis
-from polyarch.diagnosis.lab.instances.steps import Restart
-from polyarch.diagnosis.lab.instances.version_steps import Deploy, RunTask
+from polyarch.diagnosis.findings.record import Diagnosis, Finding
+from polyarch.diagnosis.lab.instances.version_stage import VersionStage
+from polyarch.diagnosis.lab.journey_lab import JourneyLab, Source, fresh_copy
 from polyarch.diagnosis.lab.runner.changes import Inventory, Unreadable
 from polyarch.diagnosis.lab.runner.learning import IDLE
-from polyarch.diagnosis.lab.steps import Step, Steps
+from polyarch.diagnosis.lab.time_limit import TOO_LATE
 from polyarch.diagnosis.oracle.call_records import Calls
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.trial.spec import Question
@@ -68,7 +70,10 @@ class _Examination:
     def __init__(self, question: Question, scope: Scope, older: Older) -> None:
         self.question, self.scope, self.older = question, scope, older
         self.system = cast("OwnSystem", question.architecture)
-        self.stages = Stages()
+        self.engine = Engine()
+        self.gaps: list[str] = []
+        """Those that all stages have."""
+        self.remarks: list[str] = []
         self.shown: Diagnosis | None = None
         """The record of the first copy, as soon as the journey has ended."""
         self.began = time.monotonic()
@@ -77,13 +82,14 @@ class _Examination:
 
     def record(self) -> Diagnosis:
         assert self.shown is not None
-        rows, new = self.stages.rows(self.known), self.known.new
+        ledger, new = self.engine.ledger, self.known.new
+        rows = stages.rows_of(ledger, [*self.gaps, *(unjudged(new) if new.runs else ())], self.remarks)
         return replace(
             self.shown,
             since=self.older.label,
             moves=rows,
             compared=tuple(dict.fromkeys(step.name for step in new.compared if new.runs)),
-            findings=self.stages.findings,
+            findings=stages.distinct_findings(ledger),
             calls=Calls(
                 seconds=round(time.monotonic() - self.began, 1), seconds_starting=round(self.starting, 1)
             ),
@@ -91,84 +97,93 @@ class _Examination:
         )
 
     def run(self, source: Source) -> None:
-        self.stages.announce = source.announce
+        self.engine.announce = functools.partial(self._announce, source)
         try:
             with self._new_copy(source) as first:
                 old = self._learn_the_new(first)
             if old is None:
                 return
-            with self._old_copy(first, old) as second:
-                has_worked = order.with_the_rows(functools.partial(self._follow, second), self.stages)
-            if has_worked:
-                with self._old_copy(first, old) as third:
-                    order.without_the_rows(functools.partial(self._follow, third), self.stages)
+            with self._old_copy(first.lab, old) as second:
+                has_ended = self._make(order.with_the_rows(self.known), second)
+            if has_ended and not self.engine.ledger.findings_in(stages.MIGRATION):
+                with self._old_copy(first.lab, old) as third:
+                    self._make(order.without_the_rows(self.known, self.engine.ledger), third)
         except (*OBSTACLES, SessionError) as why:
             if self.shown is None:
                 raise
-            self.stages.withhold(self.older.in_words(" ".join(str(why).split())))
+            self.gaps.append(self.older.in_words(" ".join(str(why).split())))
 
-    def _follow(self, copy: VersionCopy, stage: str, part: Callable[[Versions], Steps[object]]) -> object:
-        copy.doing = stage or copy.doing
-        return self.stages.follow(stage, part(self.known), self.known, functools.partial(self._timed, copy))
+    def _announce(self, source: Source, finding: Finding) -> None:
+        ledger = self.engine.ledger
+        causes = [other.cause for other in ledger.findings_in(finding.move)]
+        if causes.count(finding.cause) == 1 and finding in stages.distinct_findings(ledger):
+            source.announce(finding)
 
-    def _timed(self, copy: VersionCopy, step: Step[Any]) -> object:
-        began = time.monotonic()
+    def _make(self, experiment: Experiment, lab: JourneyLab) -> bool:
+        """Returns whether it has reached its end."""
+        self.engine.plan([experiment])
         try:
-            return copy.perform(step)
+            self.engine.run(lab)
         finally:
-            if isinstance(step, Deploy | Restart | RunTask):
-                self.starting += time.monotonic() - began
+            self.starting += lab.starting
+        entry = self.engine.ledger.by_key[experiment.key]
+        if entry.conclusion is None:
+            entry.obstacle = self.older.in_words(entry.obstacle or lab.obstacle or TOO_LATE)
+        return entry.conclusion is not None
 
     # -- the new version alone ----------------------------------------------------------------------------
 
     @contextlib.contextmanager
-    def _new_copy(self, source: Source) -> Iterator[VersionCopy]:
+    def _new_copy(self, source: Source) -> Iterator[MoveExamination]:
         system = copy.copy(self.system)
         system.doubled = tuple(programs_in(system.description, system.front_service))
-        with fresh_copy(dataclasses.replace(self.question, architecture=system), source, self.scope) as shown:
-            yield VersionCopy(shown, set(), "the new version")
+        question = dataclasses.replace(self.question, architecture=system)
+        with fresh_copy(question, source, self.scope.repeat) as lab:
+            lab.stage = VersionStage(lab.origin, set())
+            yield MoveExamination(lab, self.scope)
 
-    def _learn_the_new(self, first: VersionCopy) -> OldInstallation | None:
-        builders, started = builders_at_start(first), first.take_stock()
+    def _learn_the_new(self, first: MoveExamination) -> OldInstallation | None:
+        builders, started = builders_at_start(first.lab), first.lab.take_stock()
         prepared = started
 
         async def after_the_setup() -> None:
             nonlocal prepared
             prepared = await first.visitor.changes.inventory()
 
-        self.stages.withhold(*first.show(after_the_setup))
-        self.began, inventory = first.shown.results.began, first.take_stock()
+        first.show(after_the_setup)
+        self.gaps += first.gaps
+        self.engine.deadline = first.engine.deadline
+        self.began, inventory = first.lab.ended, first.lab.take_stock()
         self._note_the_journey(first, inventory)
-        if not self.known.steps or any(step.is_unsafe for step in first.shown.journey.shown):
+        if not self.known.steps or any(step.is_unsafe for step in first.lab.journey.shown):
             return None
         old = self._old_installation(first, inventory)
-        installation = installation_of(first, self.older, builders, started, prepared)
-        self._follow(first, ALL_STAGES, lambda known: alone.learn_the_new(known, installation))
-        return old
+        installation = installation_of(first.lab, self.older, builders, started, prepared)
+        return old if self._make(order.new_version_alone(self.known, installation), first.lab) else None
 
-    def _note_the_journey(self, first: VersionCopy, inventory: Inventory) -> None:
+    def _note_the_journey(self, first: MoveExamination, inventory: Inventory) -> None:
         """Leave the setup out of the journey, because each version runs its own."""
-        shown, new = first.shown, first.known
+        lab, new = first.lab, first.known
         own = [step for step in new.steps if step.person != SETUP]
         if own and own != new.steps:
             new.start = own[0].before
         new.steps = own
-        if not (shown.has_workers or shown.hints or new.context.idle or new.context.background):
+        if not (lab.workers or lab.hints or new.context.idle or new.context.background):
             new.wait = 0.0
         self.known = Versions(
-            new=new, programs={NEW: new.programs}, workers={*shown.workers}, start=new.start, full=new.end,
+            new=new, programs={NEW: new.programs}, workers={*lab.workers}, start=new.start, full=new.end,
             fresh_schema=inventory.columns,
         )  # fmt: skip
-        self.shown = replace(shown.results.record(), remarks=tuple(first.remarks))
+        self.shown = first.bare_record()
 
-    def _old_installation(self, first: VersionCopy, inventory: Inventory) -> OldInstallation:
+    def _old_installation(self, first: MoveExamination, inventory: Inventory) -> OldInstallation:
         """``Unreadable`` if the old version cannot be told from the new one, or cannot run beside it."""
-        older, new, journey = self.older, self.system.description, first.shown.journey.shown
+        older, new, journey = self.older, self.system.description, first.lab.journey.shown
         if older.description is None:
             raise Unreadable(f"the old version cannot run here: {older.obstacle}")
         if getattr(first.subject.sandbox, "mode", "namespaces") != "namespaces":
             raise Unreadable("two versions of local programs need user namespaces; use --on docker")
-        self.stages.withhold(*doubts(older, new, [*self.known.programs[NEW]]))
+        self.gaps += doubts(older, new, [*self.known.programs[NEW]])
         data = data_in_the_project(new, inventory, journey)
         for file in (file for file, is_database in data.items() if is_database and file.exists()):
             raise Unreadable(
@@ -202,35 +217,32 @@ class _Examination:
         if has_the_same_files or (not changed and len(pairs) == len(before) == len(new.services)):
             raise Unreadable("both versions run the same code, so there is nothing to compare")
         if stores := [now.name for now in changed if now.what and now.what not in WEB_SERVERS]:
-            self.stages.remark(f"The change to {some(stores)} was not applied: stores keep their old setup.")
+            self.remarks.append(f"The change to {some(stores)} was not applied: stores keep their old setup.")
 
     # -- the upgrade --------------------------------------------------------------------------------------
 
     @contextlib.contextmanager
-    def _old_copy(self, first: VersionCopy, old: OldInstallation) -> Iterator[VersionCopy]:
+    def _old_copy(self, first: JourneyLab, old: OldInstallation) -> Iterator[JourneyLab]:
         older, known = self.older, self.known
         assert older.description is not None
-        left = self.scope.seconds - (time.monotonic() - self.began)
-        if left <= 0:
-            raise Unreadable("the time limit was reached")
+        if time.monotonic() >= self.engine.deadline:
+            raise Unreadable(TOO_LATE)
         with contextlib.ExitStack() as stack:
             began = time.monotonic()
             try:
-                found = stack.enter_context(
-                    old_copy(first, old, self.question, dataclasses.replace(self.scope, seconds=left))
-                )
+                found = stack.enter_context(old_copy(first, old, self.question))
             except SessionError as error:
                 raise Unreadable(f"the old version does not start by itself: {error}") from None
             self.starting += time.monotonic() - began
-            services = [found.subject.services[name] for name in found.stage.instances.services]
+            services = [found.subject.services[name] for name in found.versions.instances.services]
             known.programs[OLD] = [service.name for service in services if not service.is_added]
             known.programs[NEW] = [service.name for service in services if service.has_spare]
-            if workers := [name for name in found.shown.workers if name in known.programs[OLD]]:
+            if workers := [name for name in found.workers if name in known.programs[OLD]]:
                 known.workers.update(workers)
                 known.new.wait = max(known.new.wait, IDLE)
-            found.stage.code = {
+            found.versions.code = {
                 OLD: Code(older.description, [older.tree / path for path in older.changed]),
                 NEW: Code(self.system.description, [older.new_tree / path for path in older.changed]),
             }
-            known.start = found.trial.perform(lambda _: found.stage.origin.state())
+            known.start = found.trial.perform(lambda _: found.origin.state())
             yield found

@@ -7,9 +7,9 @@ import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from polyarch.diagnosis.checks.upgrades.copy import VersionCopy
 from polyarch.diagnosis.checks.upgrades.tasks import Installation
 from polyarch.diagnosis.lab.instances.instances import NO_DATA
+from polyarch.diagnosis.lab.journey_lab import JourneyLab
 from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.runner.changes import Inventory
 from polyarch.diagnosis.oracle.usual.costs import service_of
@@ -32,14 +32,14 @@ def old_setup(older: Older, new: Requests) -> Script:
     return new.setup
 
 
-def builders_at_start(copy: VersionCopy) -> set[str]:
+def builders_at_start(copy: JourneyLab) -> set[str]:
     """The services that have created tables in a server so far."""
     exchanges = copy.subject.wait(copy.subject.sandbox.exchanges)
     return {service_of(exchange.source) for exchange in exchanges if _BUILDS.search(exchange.what)}
 
 
 def installation_of(
-    copy: VersionCopy, older: Older, builders: set[str], started: Inventory, prepared: Inventory
+    copy: JourneyLab, older: Older, builders: set[str], started: Inventory, prepared: Inventory
 ) -> Installation:
     """The inventories are those before and after the setup."""
     subject, old = copy.subject, older.description

@@ -11,7 +11,7 @@ from polyarch.diagnosis.checks.upgrades.findings import Setting, report
 from polyarch.diagnosis.checks.upgrades.forms import form_change
 from polyarch.diagnosis.checks.upgrades.plays import Fault, Play, confirmed, faults_in
 from polyarch.diagnosis.checks.upgrades.references import Phase, Turn, Versions
-from polyarch.diagnosis.lab.instances.steps import Report, Withhold
+from polyarch.diagnosis.engine.steps import Report, Withhold
 from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.lab.stores import counted

@@ -1,35 +1,69 @@
-"""The order of the stages' parts on each copy that the old version has installed."""
+"""The experiments of an upgrade.  Each has a copy of its own, and all stages rest on it."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 
+from polyarch.diagnosis.checks.architectures.rows import without_gaps
 from polyarch.diagnosis.checks.upgrades import alone, mixes, rollout, upgrade
 from polyarch.diagnosis.checks.upgrades.references import Versions
-from polyarch.diagnosis.checks.upgrades.verdicts import ALL_STAGES, Stages
-from polyarch.diagnosis.lab.instances.version_steps import BOTH_VERSIONS, MIGRATION, OLD_CODE, ROLLBACK
+from polyarch.diagnosis.checks.upgrades.stages import BOTH_VERSIONS, MIGRATION, OLD_CODE, ROLLBACK, STAGES
+from polyarch.diagnosis.checks.upgrades.tasks import Installation
+from polyarch.diagnosis.engine.experiment import Cell, Conclusion, Experiment, Finished
+from polyarch.diagnosis.engine.ledger import Ledger
+from polyarch.diagnosis.engine.steps import Perform
 from polyarch.diagnosis.lab.steps import Steps
 
-Follow = Callable[[str, Callable[[Versions], Steps[object]]], object]
-"""Performs a part of a stage, and returns its result."""
+Part = Callable[[Versions], Steps[str | None]]
+"""A part of a stage.  Only the last returns a summary."""
 
 
-def with_the_rows(follow: Follow, stages: Stages) -> bool:
-    """Returns whether the upgrade has worked."""
-    follow(ALL_STAGES, alone.learn_the_old)
-    if follow(ALL_STAGES, upgrade.migrate_the_rows):
-        follow(OLD_CODE, upgrade.old_on_migrated_rows)
-        follow(MIGRATION, upgrade.new_on_migrated_rows)
-    return not stages.has_failed(MIGRATION)
+def new_version_alone(known: Versions, installation: Installation) -> Experiment:
+    """On the copy to which the journey was shown."""
+    return _for_all_stages("the new version", known, partial(alone.learn_the_new, known, installation))
 
 
-def without_the_rows(follow: Follow, stages: Stages) -> None:
+def with_the_rows(known: Versions) -> Experiment:
+    """On a copy that the old version has installed."""
+    return _for_all_stages("the old version with rows", known, partial(_with_the_rows, known))
+
+
+def without_the_rows(known: Versions, ledger: Ledger) -> Experiment:
+    """On another such copy."""
+    return _for_all_stages("the old version", known, partial(_without_the_rows, known, ledger))
+
+
+def _with_the_rows(known: Versions) -> Steps[None]:
+    yield from alone.learn_the_old(known)
+    if (yield from upgrade.migrate_the_rows(known)):
+        yield _perform(OLD_CODE, upgrade.old_on_migrated_rows, known)
+        yield _perform(MIGRATION, upgrade.new_on_migrated_rows, known)
+
+
+def _without_the_rows(known: Versions, ledger: Ledger) -> Steps[None]:
     """The old version comes first and last: once it has stopped, it may not start again."""
-    follow(ALL_STAGES, alone.warm_up)
-    if not follow(ALL_STAGES, rollout.migrate_the_installation):
+    yield from alone.warm_up(known)
+    if not (yield from rollout.migrate_the_installation(known)):
         return
-    follow(OLD_CODE, rollout.old_on_the_new_schema)
-    if not (stages.has_failed(OLD_CODE) or stages.has_failed(BOTH_VERSIONS)):
-        follow(BOTH_VERSIONS, mixes.both_versions)
-    follow(MIGRATION, rollout.new_on_the_migrated_schema)
-    follow(ROLLBACK, rollout.roll_back)
+    yield _perform(OLD_CODE, rollout.old_on_the_new_schema, known)
+    if not (ledger.findings_in(OLD_CODE) or ledger.findings_in(BOTH_VERSIONS)):
+        yield _perform(BOTH_VERSIONS, mixes.both_versions, known)
+    yield _perform(MIGRATION, rollout.new_on_the_migrated_schema, known)
+    yield _perform(ROLLBACK, rollout.roll_back, known)
+
+
+def _for_all_stages(label: str, known: Versions, steps: Callable[[], Steps[None]]) -> Experiment:
+    def run() -> Steps[Conclusion]:
+        yield from without_gaps(known.new, steps())
+        return Finished()
+
+    return Experiment(key=label, run=run, decides=tuple(map(Cell, STAGES)), label=label)
+
+
+def _perform(stage: str, part: Part, known: Versions) -> Perform:
+    def run() -> Steps[Conclusion]:
+        summary = yield from without_gaps(known.new, part(known))
+        return Finished(summary or "")
+
+    return Perform(Experiment(key=part.__name__, run=run, decides=(Cell(stage),), label=stage))

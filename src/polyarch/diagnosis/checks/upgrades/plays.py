@@ -10,7 +10,8 @@ from polyarch.diagnosis.checks.architectures.findings import some
 from polyarch.diagnosis.checks.architectures.unchanged import Difference, late_writes
 from polyarch.diagnosis.checks.upgrades.forms import without_fields
 from polyarch.diagnosis.checks.upgrades.references import Phase, Turn, Versions
-from polyarch.diagnosis.lab.instances.steps import Outcome, Restore, Send, Withhold
+from polyarch.diagnosis.engine.steps import Withhold
+from polyarch.diagnosis.lab.instances.steps import Outcome, Restore, Send
 from polyarch.diagnosis.lab.instances.version_steps import Deploy, ReadLogs, Relieve
 from polyarch.diagnosis.lab.journeys.shown import State
 from polyarch.diagnosis.lab.runner.plans import Patience

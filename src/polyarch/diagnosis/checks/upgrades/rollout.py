@@ -8,7 +8,8 @@ from polyarch.diagnosis.checks.upgrades.findings import Setting, report
 from polyarch.diagnosis.checks.upgrades.plays import Play, confirmed, journey, review, send
 from polyarch.diagnosis.checks.upgrades.references import Versions
 from polyarch.diagnosis.checks.upgrades.upgrade import NEW_ON_OLD_DATA, OLD_ON_THE_NEW_SCHEMA, migrate
-from polyarch.diagnosis.lab.instances.steps import CannotTry, NoStart, Report
+from polyarch.diagnosis.engine.steps import Report
+from polyarch.diagnosis.lab.instances.steps import CannotTry, NoStart
 from polyarch.diagnosis.lab.instances.version_steps import Deploy, Mark
 from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.lab.stores import counted

@@ -7,7 +7,8 @@ from typing import NamedTuple
 
 from polyarch.diagnosis.checks.architectures.findings import some
 from polyarch.diagnosis.checks.upgrades.references import Versions
-from polyarch.diagnosis.lab.instances.steps import FIRST, Remark, Restore
+from polyarch.diagnosis.engine.steps import Remark
+from polyarch.diagnosis.lab.instances.steps import FIRST, Restore
 from polyarch.diagnosis.lab.instances.version_steps import Ran, RunTask
 from polyarch.diagnosis.lab.runner.changes import Unreadable
 from polyarch.diagnosis.lab.steps import Steps

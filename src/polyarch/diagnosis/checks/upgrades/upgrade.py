@@ -11,9 +11,11 @@ from polyarch.diagnosis.checks.upgrades import remedies
 from polyarch.diagnosis.checks.upgrades.findings import Setting, report
 from polyarch.diagnosis.checks.upgrades.plays import Fault, Play, confirmed, review
 from polyarch.diagnosis.checks.upgrades.references import Phase, Versions
+from polyarch.diagnosis.checks.upgrades.stages import BOTH_VERSIONS
 from polyarch.diagnosis.checks.upgrades.tasks import question_about
-from polyarch.diagnosis.lab.instances.steps import NoStart, Remark, Report, Withhold
-from polyarch.diagnosis.lab.instances.version_steps import BOTH_VERSIONS, Deploy, Mark, RunTask, TakeStock
+from polyarch.diagnosis.engine.steps import Remark, Report, Withhold
+from polyarch.diagnosis.lab.instances.steps import NoStart
+from polyarch.diagnosis.lab.instances.version_steps import Deploy, Mark, RunTask, TakeStock
 from polyarch.diagnosis.lab.runner.changes import Unreadable
 from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.lab.stores import counted

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import enum
 import functools
 import importlib
 import pkgutil
@@ -11,6 +10,7 @@ from typing import NamedTuple
 
 from polyarch.diagnosis.checks.writes import kinds
 from polyarch.diagnosis.checks.writes.notes import Notes
+from polyarch.diagnosis.engine.experiment import Conclusion
 from polyarch.diagnosis.engine.scope import Scope
 from polyarch.diagnosis.findings.record import Finding
 from polyarch.diagnosis.lab.runner.learning import Request
@@ -18,23 +18,24 @@ from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.aims import Aim
 from polyarch.diagnosis.oracle.call_records import Calls
 
-
-class Ending(enum.Enum):
-    """What the steps of an inquiry return."""
-
-    JUDGED = enum.auto()
-    """Whatever was wrong or unclear in its observations has been reported."""
-    NEEDLESS = enum.auto()
-    """It does not apply to this request, and clears nothing."""
+OWN, BETWEEN, RACES, EXTRAS = "faults", "faults between services", "races", "further faults"
+"""The lanes.  The inquiries of a lane build on each other's results, so one copy of the system makes them."""
 
 
 class Inquiry(NamedTuple):
     """One question about a request, such as a fault at one call, or a race with one partner."""
 
     request: Request
-    steps: Callable[[], Steps[Ending]]
+    steps: Callable[[], Steps[Conclusion]]
     aim: Aim | None = None
-    """Its fault, if any copy of the system may take it."""
+    partner: Request | None = None
+    lane: str = RACES
+    is_first: bool = False
+    """Whether every write gets this one before any write gets others."""
+    is_extra: bool = False
+    """See ``Experiment.is_extra``."""
+    sums_up: bool = False
+    """Whether it goes on from the results of the request's faults, and so ends each lane that has some."""
 
 
 class ExperimentKind(NamedTuple):
@@ -45,16 +46,18 @@ class ExperimentKind(NamedTuple):
     decides: tuple[str, ...]
     """The columns of the table that stay open until its inquiries are judged."""
     is_wanted: Callable[[Scope], bool]
-    inquiries: Callable[[Notes], Iterable[Inquiry]]
-    """For each request, the likeliest comes first."""
+    inquiries: Callable[[Notes, Request], Iterable[Inquiry]]
+    """Those about one write, the likeliest first."""
     way: str
-    """The name of its experiments in an agenda, unless they have a fault."""
+    """What its experiments are called, unless they have a fault."""
     rank: int = 100
     """Within a turn, lower ranks come first."""
     follows: str = ""
     """The name of the kind that must have finished with a request first."""
     is_essential: bool = False
     """Whether a write to which it does not apply is not cleared."""
+    about_pages: Callable[[Notes], Iterable[Inquiry]] = lambda _: ()
+    """The inquiries about requests that only read."""
     findings: Callable[[Notes, Sequence[Finding]], Sequence[Finding]] = lambda _, confirmed: confirmed
     """Chooses those for the record."""
     coverage: Callable[[Notes, Calls], Calls] = lambda _, calls: calls

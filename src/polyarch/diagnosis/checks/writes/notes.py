@@ -1,4 +1,4 @@
-"""What the kinds of experiment know.  Only the loop changes it."""
+"""What the kinds of experiment know."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Any, TypeVar
 
 from polyarch.diagnosis.engine.scope import Scope
-from polyarch.diagnosis.findings.record import Finding
 from polyarch.diagnosis.lab.runner.learning import Request
+from polyarch.diagnosis.lab.runner.stage import Stage
 
 T = TypeVar("T")
 
@@ -19,18 +19,21 @@ class Notes:
 
     scope: Scope
     requests: Sequence[Request] = ()
-    """All that were learned."""
+    """Those that were learned, and for which this copy accounts."""
     writes: Sequence[Request] = ()
     """Those that are tested."""
     readers: Sequence[Request] = ()
     services: Mapping[str, str] = dataclasses.field(default_factory=dict)
     """The name that stands for each process."""
-    is_prompt: bool = False
-    """Whether a whole journey has shown nothing that could finish work after an answer."""
+    stage: Stage | None = None
     in_vain: Collection[object] = ()
     """What was waited for without success."""
-    confirmed: list[Finding] = dataclasses.field(default_factory=list)
     _values: dict[type, list[Any]] = dataclasses.field(default_factory=dict)
+
+    @property
+    def is_prompt(self) -> bool:
+        """Whether the journey has shown nothing that could finish work after an answer."""
+        return self.stage is not None and self.stage.is_prompt
 
     def add(self, value: object) -> None:
         """Keep a value under its type."""

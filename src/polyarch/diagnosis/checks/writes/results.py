@@ -3,178 +3,204 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator, Sequence
+from collections import Counter
+from collections.abc import Collection, Iterator, Sequence
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from polyarch.core.redaction import redacted
+from polyarch.diagnosis.checks.journey_record import record_of_the_journey
 from polyarch.diagnosis.checks.repairs import has_lost_its_check
+from polyarch.diagnosis.checks.writes.breadth_first import PAGES, BreadthFirst
 from polyarch.diagnosis.checks.writes.calls.coverage import unmatched_once
 from polyarch.diagnosis.checks.writes.calls.on_pages import without_offers_for_pages
 from polyarch.diagnosis.checks.writes.calls.overlaps import Raced
 from polyarch.diagnosis.checks.writes.kind import all_kinds
-from polyarch.diagnosis.engine.driver import Loop
-from polyarch.diagnosis.engine.ledger import not_fully_tested
-from polyarch.diagnosis.engine.scope import Scope
-from polyarch.diagnosis.engine.second_copy import Outcome
+from polyarch.diagnosis.engine.ledger import Entry, Ledger, not_fully_tested
+from polyarch.diagnosis.engine.queue import Engine
 from polyarch.diagnosis.findings.baseline import is_new, knows_damage, predates, was_examined, weaker_than
 from polyarch.diagnosis.findings.damage import merged_by
-from polyarch.diagnosis.findings.merging import calls_hit, combined, ranked, with_faults_of
+from polyarch.diagnosis.findings.merging import combined, combined_calls, ranked
 from polyarch.diagnosis.findings.outside import gaps_outside
-from polyarch.diagnosis.findings.record import OF_A_SERVICE, OF_WRITES, Diagnosis, Finding, Part
+from polyarch.diagnosis.findings.record import OF_A_SERVICE, OF_WRITES, Diagnosis, Finding
 from polyarch.diagnosis.findings.request_names import is_called, route_of
-from polyarch.diagnosis.lab.invariants import Invariants
-from polyarch.diagnosis.lab.journeys.playing import Playing
+from polyarch.diagnosis.lab.journey_lab import JourneyLab
+from polyarch.diagnosis.lab.journeys.locating import Traced
 from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.journeys.watching import MOST
 from polyarch.diagnosis.lab.runner.learning import Request
 from polyarch.diagnosis.lab.stores import counted
-from polyarch.diagnosis.oracle.aims import AT_CALLS, RACE
+from polyarch.diagnosis.lab.time_limit import TOO_LATE
+from polyarch.diagnosis.oracle.aims import RACE
 from polyarch.diagnosis.oracle.call_records import Calls, Gap, Tested, Writes
-from polyarch.experiment.load.generator import Load
-from polyarch.experiment.trial.trial import Trial, record_of
-from polyarch.own_systems.description import is_dashboard
-from polyarch.own_systems.stand_ins.records import sentences
+from polyarch.own_systems.stand_ins.records import OutsideHost, sentences
 from polyarch.own_systems.workload.messages.known import PROTOCOLS
 from polyarch.own_systems.workload.messages.redis import only_stores
+from polyarch.own_systems.workload.visits import Script
 
 NO_WRITE = "no write could be tested"
 _NAMED = 6
 """Requests that one remark lists."""
 
 
+class Contributed(NamedTuple):
+    """What one copy of the system has found."""
+
+    findings: Sequence[Finding]
+    calls: Calls
+    hosts: Sequence[OutsideHost]
+    undecided: Sequence[str]
+    begun: Sequence[str]
+    """The requests whose first experiments it has planned."""
+    needless: Collection[str]
+    """See ``BreadthFirst.needless``."""
+    traced: Traced = Traced()
+
+
 class Results:
     """What is known so far."""
 
-    def __init__(self, trial: Trial, playing: Playing, invariants: Invariants, scope: Scope) -> None:
-        self.trial, self.playing, self.invariants, self.scope = trial, playing, invariants, scope
-        self.subject, self.ignored = playing.subject, invariants.stores.ignored
-        self.began = time.monotonic()
-        """When the journey ended."""
-        self.writes: list[Shown] = []
-        self.remarks: list[str] = []
-        self.is_guessed = False
-        self.loops: list[Loop] = []
-        self.of_the_second = Outcome(frozenset(), (), Calls(), (), ())
-        """The faults that a second copy has taken over."""
+    def __init__(self, lab: JourneyLab, engine: Engine, plan: BreadthFirst, writes: Sequence[Shown]) -> None:
+        self.lab, self.engine, self.plan, self._writes = lab, engine, plan, writes
+        self.trial, self.playing, self.invariants = lab.trial, lab.playing, lab.invariants
+        self.subject, self.ignored, self.scope = lab.subject, lab.invariants.stores.ignored, plan.check.scope
+        self.checks = [plan.check]
+        self.scripts: Sequence[Script] = ()
+        """The visits that are repeated without rewinding."""
+
+    @property
+    def parts_of_others(self) -> list[Contributed]:
+        """Those of the further copies."""
+        return [contribution.result for contribution in self.engine.share.contributions]
+
+    @property
+    def needless(self) -> set[str]:
+        """The pages that have turned out to write nothing, in whichever copy."""
+        return self.plan.needless.union(*(part.needless for part in self.parts_of_others))
+
+    @property
+    def writes(self) -> list[Shown]:
+        """One of each kind."""
+        needless = self.needless
+        return [write for write in self._writes if write.name not in needless]
 
     def tested_requests(self) -> list[Request]:
-        """Those whose experiments have been planned."""
-        every = (request for loop in self.loops for request in loop.notes.requests)
-        return [request for request in every if request.writes or request in self.writes]
+        """Those whose experiments this copy has planned."""
+        every = (request for check in self.checks for request in check.notes.requests)
+        return [request for request in every if request.writes or request in self._writes]
+
+    def part(self) -> Contributed:
+        """What this copy has found."""
+        findings = [finding for check in self.checks for finding in check.findings(self.engine.ledger)]
+        return Contributed(
+            findings=findings,
+            calls=self._own_calls(),
+            hosts=[] if self.trial.stopped else self.subject.wait(self.subject.sandbox.outside_hosts),
+            undecided=[reason for check in self.checks for reason in check.undecided],
+            begun=[request.name for request in self.tested_requests()],
+            needless=self.plan.needless,
+        )
 
     def record(self) -> Diagnosis:
         """The record, without targets."""
-        subject, question, scope = self.subject, self.trial.question, self.scope
-        findings = [finding for loop in self.loops for finding in loop.findings()]
-        findings = [*self.of_the_second.findings, *findings]
+        scope, parts = self.scope, [self.part(), *self.parts_of_others]
+        findings = self._in_order([part.findings for part in parts])
         findings = [_compared(one, scope.baseline) for one in (*findings, *self.invariants.findings())]
-        hosts = [] if self.trial.stopped else subject.wait(subject.sandbox.outside_hosts)
-        hosts = [*hosts, *self.of_the_second.hosts]
-        calls = self._calls().with_gaps(gaps_outside(hosts, self.ignored))
-        subject.job.is_audited = False
-        run = record_of(
-            self.trial, Load(duration=0.0), [self.playing.watcher.visitor.users.result((), 1.0)], (None, None)
-        )
-        notes = [f"line {n.line}: {n.text}" if n.line else n.text for n in subject.description.notes]
-        undecided = [reason for loop in self.loops for reason in loop.undecided]
-        undecided += [*self.of_the_second.undecided, *self._why_cut_short()]
+        hosts = [host for part in parts for host in part.hosts]
+        calls = self._calls(parts).with_gaps(gaps_outside(hosts, self.ignored))
+        undecided = [reason for part in parts for reason in part.undecided]
+        undecided += self._why_cut_short()
         if not any(one.faults or one.races for one in calls.tested):
             undecided.append(NO_WRITE)
-        unreached = self._unreached()
-        found = Diagnosis(
-            system=question.called,
-            front=subject.system.front_service,
-            requests=(),
-            parts=tuple(map(self._part, subject.parts)),
-            run=replace(run, verdicts=(), duration_s=0.0),
-            remarks=(
-                *sentences(hosts),
-                *self.remarks,
-                *self.playing.watcher.visitor.changes.remarks,
-                *self._about_other_requests(calls),
-                *_about_unreached(unreached),
-            ),
-            notes=(*notes, *subject.sandbox.limits),
-            runtime=question.runtime,
-            logs=subject.sandbox.description.logs,
+        found = record_of_the_journey(self.lab, scope, {write.request for write in calls.tested})
+        found = replace(
+            found,
+            remarks=(*sentences(hosts), *found.remarks, *self._about_other_requests(calls)),
             findings=_distinct(ranked(findings)),
             calls=calls,
-            quick=scope.quick,
-            copies=2 if self.of_the_second.names else 1,
-            only_writes=True,
+            copies=len(parts),
             undecided=tuple(undecided),
-            dropped=dict(self._dropped(calls)),
-            unreached=tuple(filter(scope.must_reach, unreached)),
         )
         found = self.invariants.recorded(found)
         return _beside(found, scope.baseline) if scope.baseline else found
 
-    def outcome(self) -> Outcome:
-        """What a second copy adds to the record of the first."""
-        findings = [finding for loop in self.loops for finding in loop.findings()]
-        hosts = [] if self.trial.stopped else self.subject.wait(self.subject.sandbox.outside_hosts)
-        undecided = [reason for loop in self.loops for reason in loop.undecided]
-        names = frozenset(write.name for write in self.writes)
-        return Outcome(names, findings, self._calls(), hosts, undecided)
+    def _in_order(self, of_each_copy: Sequence[Sequence[Finding]]) -> list[Finding]:
+        """As one copy would have found them.  That reports a race once, whichever request it has held."""
+        if len(of_each_copy) == 1:
+            return [*of_each_copy[0]]
+        places = {write.name: write.at for write in self._writes}
+        numbered = [(number, finding) for number, own in enumerate(of_each_copy) for finding in own]
+        numbered.sort(key=lambda pair: (pair[1].kind == RACE, places.get(pair[1].request, 0)))
+        kept: list[tuple[int, Finding]] = []
+        for number, finding in numbered:
+            if not _is_known_elsewhere(finding, [other for copy, other in kept if copy != number]):
+                kept.append((number, finding))
+        return [finding for _, finding in kept]
 
-    def _part(self, name: str) -> Part:
-        service, started = self.subject.services[name], self.subject.programs[f"{name}-0"].started
-        return Part(
-            name=name, what=service.what, processes=service.replicas, ports=started.ports,
-            start_s=round(started.seconds, 2),
-        )  # fmt: skip
+    def _own_calls(self) -> Calls:
+        calls = Calls(writes=Writes(0, 0, 0))
+        for check in self.checks:
+            calls = calls.plus(check.covered())
+        faults = Counter(r.request.name for check in self.checks for r in check.results if r.seen.hit)
+        races = Counter(pair.first.name for check in self.checks for pair, _ in check.notes.of(Raced))
+        tested = tuple(Tested(name, faults[name], races[name]) for name in {**faults, **races})
+        return replace(calls, tested=tested).with_gaps(self._interrupted())
 
-    def _calls(self) -> Calls:
-        calls = Calls(writes=Writes(0, 0, 0), seconds=round(time.monotonic() - self.began, 1))
-        for loop in self.loops:
-            calls = calls.plus(loop.covered() or Calls())
-        planned = [one.name for one in self.tested_requests()]
-        calls = calls.with_gaps(self._untested(planned))
-        if self.of_the_second.names:
-            calls = _with_faults(calls, self.of_the_second.calls)
+    def _interrupted(self) -> Iterator[Gap]:
+        """For the writes that have not worked in all of their experiments."""
+        for write in self.plan.begun:
+            if write.untested:
+                if not self._is_visited(write):
+                    yield _not_tested(write, write.untested)
+            elif tables := sorted(place.table for place in write.remembered):
+                why = f"{write.name} was not fully tested: it wrote {' and '.join(tables)} only once."
+                yield Gap(write.name, OF_WRITES, why, tuple(tables))
+
+    def _calls(self, parts: Sequence[Contributed]) -> Calls:
+        ledger = Ledger(entry for entry in self.engine.ledger if self._counts(entry))
+        calls = replace(combined_calls([part.calls for part in parts]), seconds=self._seconds)
+        counts = {write.request: write for write in calls.kinds_of_write}
+        planned = [name for part in parts for name in part.begun]
+        calls = ledger.with_doubts(calls).with_gaps(self._untested(planned))
+        calls = replace(calls, made=tuple(kind.name for kind in all_kinds() if kind.name in calls.made))
+        why = self.lab.obstacle or self.engine.why_unfinished(is_interrupted=self.trial.stopped)
+        writes = {write.name for check in self.checks for write in check.notes.writes}
+        calls = ledger.with_open_cells(calls, writes, why)
         shown = (one.name for one in self.writes if one.name in planned or not one.script)
         names = dict.fromkeys([*shown, *planned, *(gap.request for gap in calls.gaps)])
-        calls = replace(calls, tested=tuple(map(self._tested, names)))
+        calls = replace(calls, tested=tuple(counts.get(name, Tested(name, 0, 0)) for name in names))
         calls = calls.with_new_gaps(self._without_evidence(calls))
         return without_offers_for_pages(calls, self.playing.watcher.journey.shown)
 
-    def _tested(self, name: str) -> Tested:
-        results = (result for loop in self.loops for result in loop.results)
-        overlaps = (raced for loop in self.loops for raced in loop.notes.of(Raced))
-        elsewhere = sum(write.faults for write in self.of_the_second.calls.tested if write.request == name)
-        return Tested(
-            name,
-            sum(result.seen.hit and result.request.name == name for result in results) + elsewhere,
-            sum(pair.first.name == name for pair, _ in overlaps),
-        )
+    @property
+    def _seconds(self) -> float:
+        return round(time.monotonic() - self.lab.ended, 1)
+
+    def _counts(self, entry: Entry) -> bool:
+        return entry.has_begun or self.needless.isdisjoint(entry.rows)
 
     def _why_cut_short(self) -> Iterator[str]:
-        if stranded := self.playing.watcher.visitor.stopped.stranded:
+        if stranded := self.lab.obstacle:
             yield stranded
-        if time.monotonic() < self.began + self.scope.seconds:
+        if time.monotonic() < self.engine.deadline:
             return
-        begun = {entry.request for loop in self.loops for entry in loop.ledger.entries if entry.is_judged}
-        begun |= {write.request for write in self.of_the_second.calls.tested if write.faults}
+        begun = {request for _, request in self.engine.ledger.judged()}
         wanted = (write.name for write in (*self.writes, *self.tested_requests()) if write.works)
         if left := [name for name in dict.fromkeys(wanted) if name not in begun]:
             others = f" and {counted(len(left) - 1, 'other write')}" if left[1:] else ""
             yield f"the time limit left {left[0]}{others} without any experiment"
+        elif self.scope.races and any(experiment.key == PAGES for experiment in self.engine.untried):
+            yield "the time limit left the pages that only read without any experiment"
 
-    def _untested(self, planned: Sequence[str]) -> Iterator[Gap]:
-        ended = "the run was interrupted" if self.trial.stopped else "the time limit was reached"
-        ended = self.playing.watcher.visitor.stopped.stranded or ended
-        visited = [script for loop in self.loops for script in loop.runner.scripts]
+    def _is_visited(self, write: Shown) -> bool:
+        names = {request.name for request in self.tested_requests()}
+        return write.script in self.scripts and write.name.partition(" (")[0] in names
+
+    def _untested(self, planned: Collection[str]) -> Iterator[Gap]:
+        ended = "the run was interrupted" if self.trial.stopped else TOO_LATE
         for write in self.writes:
-            is_visited = write.script and write.script in visited and write.name.partition(" (")[0] in planned
-            if not is_visited and (write.untested or write.name not in planned):
-                why = f"{write.name} was not tested: {write.untested or ended}. {write.cure}".strip()
-                yield Gap(
-                    write.name, OF_WRITES, why, () if write.cure or not write.untested else (write.name,)
-                )
-            elif tables := sorted(place.table for place in write.remembered):
-                why = f"{write.name} was not fully tested: it wrote {' and '.join(tables)} only once."
-                yield Gap(write.name, OF_WRITES, why, tuple(tables))
+            if write.name not in planned and not self._is_visited(write):
+                yield _not_tested(write, write.untested or self.lab.obstacle or ended)
         for name, why in self.playing.problems().items():
             if name not in self.ignored:
                 yield Gap(name, OF_WRITES, f"{name} was not tested: {why.rstrip('.')}.")
@@ -184,57 +210,21 @@ class Results:
 
     def _without_evidence(self, calls: Calls) -> Iterator[Gap]:
         """Only the user's own choice of experiments excuses a write that got none."""
-        scope = self.scope
+        scope, judged = self.scope, self.engine.ledger.judged()
         if scope.parts or scope.call:
             return
         for kind in (kind for kind in all_kinds() if kind.is_essential and kind.is_wanted(scope)):
             if len(scope.pair) > 1 and kind.name in calls.made:
                 continue  # one of the two may only be the partner
             for name in (write.request for write in calls.tested):
-                if kind.name == AT_CALLS and name in self.of_the_second.names:
-                    continue  # its gaps have come with its results
-                if not any(loop.ledger.has_judged(kind, name) for loop in self.loops):
+                if (kind.name, name) not in judged:
                     yield not_fully_tested(name, kind.decides, "it makes no call that can be broken or held")
-
-    def _dropped(self, calls: Calls) -> Iterator[tuple[str, str]]:
-        """The steps that have failed without any fault, and that the table of writes lacks."""
-        in_the_table = {route_of(write.request) for write in calls.tested}
-        for number, played in enumerate(self.playing.steps, 1):
-            if played.problem and route_of(played.shown.name) not in in_the_table:
-                yield played.shown.name, redacted(f"step {number} of the journey {played.problem}")
-        working = {step.name for step in self.playing.shown if step.seen.answers[0].accepted}
-        for step in self.playing.shown:
-            is_known = step.name in working or route_of(step.name) in in_the_table
-            if step.response.status >= 500 and not step.is_read and not is_known:
-                yield step.name, f"it gets {step.response.status} even without a fault"
-
-    def _unreached(self) -> list[str]:
-        """The user's programs that took no part in any step, such as a consumer that got no message."""
-        subject, visitor = self.subject, self.playing.watcher.visitor
-        steps = *self.playing.shown, *self.tested_requests()
-        calls = [timed.call for step in steps for seen in step.samples for timed in seen.calls]
-        reached = {name for call in calls for name in (call.caller, call.callee)}
-        reached |= {visitor.services.get(f"{step.service}-0", "") for step in self.playing.shown}
-        reached |= {
-            name
-            for step in self.playing.shown
-            for change in step.seen.changes
-            for name in change.store.split("+")
-        }
-        own = (
-            name
-            for name in subject.parts
-            if not subject.services[name].what and not is_dashboard(subject.services[name])
-        )
-        if self.scope.pair:
-            return []
-        return [name for name in own if not {name, visitor.services[f"{name}-0"]} & reached]
 
     def _about_other_requests(self, calls: Calls) -> Iterator[str]:
         """Those whose methods suggest a write, and that are none."""
         if not self.scope.pair:
             yield from unmatched_once(self.playing.watcher.visitor.context, calls)
-        if self.is_guessed:
+        if self.lab.is_guessed:
             yield "the requests are guessed; show your own with --browse or --tests"
         known = {*(route_of(one.name) for one in self.writes), *(one.request for one in calls.tested)}
         others = [one for one in self.playing.shown if not one.is_read and route_of(one.name) not in known]
@@ -249,26 +239,20 @@ class Results:
                 yield f"these {what}, so they were not tested: {', '.join([*names][:_NAMED])}{more}"
 
 
-def _about_unreached(programs: Sequence[str]) -> Iterator[str]:
-    if programs:
-        verb, pronoun = ("are", "them") if programs[1:] else ("is", "it")
-        yield f"{', '.join(programs)} {verb} untested: no request or message reached {pronoun}"
+def _not_tested(write: Shown, why: str) -> Gap:
+    can_be_ignored = write.untested and not write.cure
+    reason = f"{write.name} was not tested: {why}. {write.cure}".strip()
+    return Gap(write.name, OF_WRITES, reason, (write.name,) if can_be_ignored else ())
 
 
-def _with_faults(calls: Calls, second: Calls) -> Calls:
-    """Both copies have accounted for the same writes, and each has made some of their faults."""
-    theirs = {write.request: write for write in second.requests}
-    requests = tuple(with_faults_of(theirs.get(write.request, write), [write]) for write in calls.requests)
-    counts = Calls(
-        judged=second.judged, experiments=second.experiments, made=second.made, refusals=second.refusals
-    )
-    calls = replace(
-        counts.plus(calls),
-        requests=requests,
-        hit=calls_hit(requests),
-        limits=tuple(dict.fromkeys((*calls.limits, *second.limits))),
-    )
-    return calls.with_gaps(gap for gap in second.gaps if gap not in calls.gaps)
+def _is_known_elsewhere(race: Finding, others: Sequence[Finding]) -> bool:
+    """Whether the same two requests have races with all of this damage."""
+    requests = {race.request, race.other}
+    same = [
+        other for other in others if other.cause == race.cause and {other.request, other.other} == requests
+    ]
+    damage = {name for other in same if other.severity in ("error", race.severity) for name in other.damage}
+    return race.kind == RACE and bool(same) and {*race.damage} <= damage
 
 
 def _distinct(findings: Sequence[Finding]) -> tuple[Finding, ...]:

@@ -1,4 +1,4 @@
-"""What an architecture's experiments can ask for.  ``outcome = yield from Send(step)`` takes a step."""
+"""The steps that start the programs, and that send them a journey."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple, TypeVar
 
 from polyarch.core import Request, Response
-from polyarch.diagnosis.findings.record import Finding
 from polyarch.diagnosis.lab.journeys.shown import Shown, State
+from polyarch.diagnosis.lab.runner.perform import VisitRunner
 from polyarch.diagnosis.lab.runner.plans import Patience, no_patience
 from polyarch.diagnosis.lab.steps import Step
 from polyarch.diagnosis.lab.stores import Stores
@@ -107,22 +107,28 @@ class OwnFiles(Step[list[str]]):
     """List the files that the first instance has written for the journey, outside its volumes."""
 
 
-class Crossed(NamedTuple):
-    """The races between two instances."""
+@dataclass(frozen=True)
+class LeftOver(Step[list[str]]):
+    """List the files of ended instances that could not be removed."""
 
-    overlaps: int
-    findings: Sequence[Finding]
-    """Without those that one instance has too."""
-    undecided: Sequence[str]
-    """The requests whose races have no verdict."""
+    is_new_work = False
 
 
 @dataclass(frozen=True)
-class RaceAcross(Step[Crossed]):
-    """Make the races of ``break`` in the states of a run, with each second request on the second instance."""
+class Cross(Step[VisitRunner]):
+    """Let further plans begin in the states of a run, with their second request on the second instance."""
 
     run: Run
     writes: Sequence[Shown]
+    """Those that will get a ``Control``."""
+
+
+@dataclass(frozen=True)
+class SendSecondTo(Step[None]):
+    """Choose the instance for the second request of those plans."""
+
+    is_new_work = False
+    instance: int
 
 
 class Beginning(NamedTuple):
@@ -135,6 +141,9 @@ class Beginning(NamedTuple):
 @dataclass(frozen=True)
 class StartAnew(Step[Beginning]):
     """Start another copy on empty stores, with both instances at once."""
+
+    calls: int
+    """The number of calls that the first start has made."""
 
 
 @dataclass(frozen=True)
@@ -154,35 +163,3 @@ class Operate(Step[T]):
     """Call a method of a component."""
 
     action: Callable[[], Coroutine[Any, Any, T]]
-
-
-@dataclass(frozen=True)
-class Report(Step[None]):
-    """Keep a finding that has been seen twice.  Its title, in lower case, stands in the table."""
-
-    finding: Finding
-
-
-@dataclass(frozen=True)
-class Withhold(Step[None]):
-    """Keep the verdict from being ``yes``."""
-
-    reason: str
-    """A clause."""
-
-
-@dataclass(frozen=True)
-class Remark(Step[None]):
-    """Tell the user of a limit."""
-
-    sentence: str
-
-
-@dataclass(frozen=True)
-class Require(Step[None]):
-    """Make the verdict ``if`` in place of ``yes``."""
-
-    condition: str
-    """A clause that follows the word "if"."""
-    shared: Sequence[str] = ()
-    """The volumes that instances must share, if it is about those."""

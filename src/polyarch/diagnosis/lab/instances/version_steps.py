@@ -1,4 +1,4 @@
-"""What the stages of an upgrade can ask for, besides the steps of ``moves``."""
+"""The steps that deploy versions of the programs, and that migrate their stores."""
 
 from __future__ import annotations
 
@@ -15,8 +15,6 @@ from polyarch.diagnosis.lab.steps import Step
 from polyarch.diagnosis.oracle.aims import Call
 from polyarch.own_systems.feeds.feed import Change
 from polyarch.own_systems.versions.migration import Task
-
-MIGRATION, OLD_CODE, BOTH_VERSIONS, ROLLBACK = STAGES = "migration", "old-code", "both-versions", "rollback"
 
 
 @dataclass(frozen=True)

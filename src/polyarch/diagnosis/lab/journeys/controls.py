@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import itertools
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Collection, Sequence
 
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.lab.journeys.rewinding import Rewound
@@ -28,63 +28,112 @@ _PROMPT = 0.01
 """Seconds of silence that end a request in a system that has never worked after an answer."""
 _QUEUED = 6.0
 """Seconds for which a job in a visible queue is awaited."""
+_FIRST_SUSPECTS = 8
+"""Writes that are waited for before any experiment, if the journey hints at late work."""
+_RESETS = (Reset.REWIND, False), (Reset.RESTART, False), (Reset.REWIND, True), (Reset.REPLAY, False)
+"""Each with whether the journey is first replayed once."""
 
 
 class Controls:
-    """Learns what each write of a journey does when it is sent again."""
+    """Learns what a write of a journey does when it is sent again.  A control is made when it is needed."""
 
-    def __init__(self, visits: Rewound, *, works_later: bool, can_go_on: Callable[[], bool]) -> None:
-        self.visits, self.visitor, self.can_go_on = visits, visits.visitor, can_go_on
-        self.works_later = works_later
+    def __init__(
+        self, visits: Rewound, writes: Sequence[Shown], hints: Sequence[Shown], *, has_workers: bool
+    ) -> None:
+        """``hints``: the requests after whose answers something was written."""
+        self.visits, self.visitor, self.writes = visits, visits.visitor, writes
+        self.has_workers = self.works_later = has_workers
         """Whether a request's work may go on after its answer, so that each first control must wait."""
         self.late: set[Place] = set()
         """Where such work is done.  When the journey was shown, it may have fallen to a later request."""
         self._with_late_work: dict[Shown, Usual] = {}
         """The writes whose controls have shown such work."""
         self._has_failed: dict[Shown, bool] = {}
-        visits.stage.quiet = QUIET if works_later else _PROMPT
+        self._suspects = self._leading_to(hints)
+        """The writes that may have caused the hints, and that have not been waited for."""
+        self._has_begun = False
+        self._with_effort: set[Shown] = set()
+        visits.stage.quiet = QUIET if has_workers else _PROMPT
 
-    async def rewound(self, x: Experimenter, writes: Sequence[Shown], hints: Sequence[Shown]) -> list[Shown]:
-        """Returns those for which rewinding is not enough.  ``hints``: the requests after whose answers
-        something was written.  A control that leaves work undone is such a hint too."""
-        if not self.works_later:
-            await self._look_for_late_work(x, writes, hints)
-        await self._control(x, [one for one in writes if one not in self._has_failed])
-        failed = [one for one in writes if self._has_failed.get(one)]
-        incomplete = [one for one in failed if one.samples[0].answers[0].accepted and one.works]
-        if incomplete and not self.works_later:
+    async def is_steady(self, x: Experimenter, write: Shown) -> bool:
+        """Whether rewinding is enough.  Nothing is restarted, since that may end the sessions of others."""
+        may_restart, self.visits.may_restart = self.visits.may_restart, False
+        try:
+            if not self.works_later:
+                await self._rule_out_late_work(x, write)
+            if self.works_later and write not in self._has_failed:
+                await self._control_beside_late_work(x, write)
+        finally:
+            self.visits.may_restart = may_restart
+        return write.works and not self._has_failed[write]
+
+    async def _rule_out_late_work(self, x: Experimenter, write: Shown) -> None:
+        """Its late work may have fallen to the writes just after it, whose controls then lack that work."""
+        near = [other for other in self.writes if _is_shortly_before(write, other)]
+        first = [] if self._has_begun else self._suspects[:_FIRST_SUSPECTS]
+        self._has_begun = True
+        await self._look_for_late_work(x, [s for s in self._suspects if s in first or s in near])
+        if self.works_later:
+            return
+        new = [other for other in near if other not in self._has_failed]
+        await self._control(x, new)
+        if incomplete := [other for other in new if self._is_incomplete(other)]:
             await self.visitor.silence(x, IDLE)
-            awaited = await self._look_for_late_work(x, writes, incomplete)
-            if self.works_later:
-                await self._control(x, [one for one in writes if one not in awaited])
-        return [one for one in writes if self._has_failed.get(one)]
+            await self._look_for_late_work(x, self._leading_to(incomplete))
 
-    async def _look_for_late_work(
-        self, x: Experimenter, writes: Sequence[Shown], hints: Sequence[Shown]
-    ) -> list[Shown]:
-        """Wait after the writes that may have caused these hints, and return them."""
-        suspects = [one for one in writes if any(_is_shortly_before(one, hint) for hint in hints)]
+    async def _look_for_late_work(self, x: Experimenter, suspects: Sequence[Shown]) -> None:
+        """Wait after each, until one shows some.  The controls that did not wait are then void."""
+        self._suspects = [other for other in self._suspects if other not in suspects]
         self.works_later, self.visits.stage.quiet = True, QUIET
-        await self._control(x, suspects)
-        if not self.late and not any(one.usual.later for one in suspects if one.works):
-            self.works_later, self.visits.stage.quiet = False, _PROMPT
-        return suspects
+        awaited = []
+        for suspect in (suspect for suspect in suspects if suspect not in self._with_effort):
+            await self._control(x, [suspect])
+            awaited.append(suspect)
+            if self.late or (suspect.works and suspect.usual.later):
+                kept = *awaited, *self._with_effort
+                self._has_failed = {
+                    write: failed for write, failed in self._has_failed.items() if write in kept
+                }
+                return
+        self.works_later, self.visits.stage.quiet = False, _PROMPT
+
+    async def _control_beside_late_work(self, x: Experimenter, write: Shown) -> None:
+        """The controls of earlier writes tell which work is theirs, and whether they leave jobs behind."""
+        earlier = [other for other in self.writes if other.at < write.at and other not in self._has_failed]
+        if earlier and not (self.has_workers or self.visitor.changes.brokers):
+            await self._control(x, [write])
+            if not self._is_incomplete(write):
+                return
+        await self._control(x, [*earlier, write])
+
+    def _leading_to(self, hints: Sequence[Shown]) -> list[Shown]:
+        return [write for write in self.writes if any(_is_shortly_before(write, hint) for hint in hints)]
+
+    def _is_incomplete(self, write: Shown) -> bool:
+        return write.works and self._has_failed[write] and write.samples[0].answers[0].accepted
 
     async def _control(self, x: Experimenter, writes: Sequence[Shown]) -> None:
-        for one in (one for one in writes if one.works and self.can_go_on()):
-            self._has_failed[one] = bool(await self.obstacle(x, one))
+        for write in (write for write in writes if write.works):
+            self.visits.check_the_time()
+            self._has_failed[write] = bool(await self.obstacle(x, write))
 
-    async def with_more_effort(self, x: Experimenter, write: Shown) -> None:
-        """Find the cheapest reset that will do, or note why the request is not tested."""
-        why = ""
-        for reset, replays_once in (Reset.RESTART, False), (Reset.REWIND, True), (Reset.REPLAY, False):
+    async def with_more_effort(self, x: Experimenter, write: Shown) -> bool:
+        """Find the cheapest reset that will do, or note why the request is not tested.  After a logout, one
+        replay of the journey serves all earlier writes, if they come in their order."""
+        if write in self._with_effort or not write.works:
+            return write.works
+        self._with_effort.add(write)
+        await self.visits.go_on_to(x, write)
+        for reset, replays_once in _RESETS:
+            self.visits.check_the_time()
             write.reset = reset
             if replays_once:
                 await self.visits.replay(x, write)
             why = await self.obstacle(x, write)
             if not why or not write.works:
-                return
+                return write.works
         write.untested = f"when it is sent again, {why}"
+        return False
 
     async def obstacle(self, x: Experimenter, write: Shown) -> str:
         """How a request differs from what was shown; empty if two controls do not."""

@@ -10,26 +10,27 @@ import os
 import signal
 import tempfile
 import time
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
-from typing import cast
+from typing import NamedTuple, cast
 
 from msgspec.structs import replace
 
 from polyarch.core import Failure
 from polyarch.core.control import Experimenter
-from polyarch.diagnosis.engine.driver import GRACE, Loop
 from polyarch.diagnosis.findings.lines import Lines, Sources, has_shifted, telling
 from polyarch.diagnosis.findings.record import Diagnosis, Finding
 from polyarch.diagnosis.lab.runner.changes import Unreadable
 from polyarch.diagnosis.lab.runner.learning import Request
+from polyarch.diagnosis.lab.runner.origins import Origin
+from polyarch.diagnosis.lab.runner.perform import VisitRunner
 from polyarch.diagnosis.lab.runner.plans import Plan, plan_of
 from polyarch.diagnosis.lab.runner.sqlite_calls import Holding
 from polyarch.diagnosis.lab.runner.visits import Visitor
 from polyarch.diagnosis.lab.subject import awaited
+from polyarch.diagnosis.lab.time_limit import GRACE
 from polyarch.diagnosis.oracle.aims import KILLED, RACE, SQLITE, Aim, Call
 from polyarch.diagnosis.oracle.usual.costs import service_of
-from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.trial.spec import Question
 from polyarch.own_systems.stacks.asking import ASK, PREPARE, WAKE_CONTAINER, Stack, ask_in, stacks_in
 from polyarch.own_systems.stacks.dumps import GO, Runtime, dump, runtime_of
@@ -60,36 +61,44 @@ def with_hooks(question: Question) -> Question:
     return dataclasses.replace(question, architecture=system)
 
 
-def with_lines(found: Diagnosis, loops: Sequence[Loop]) -> Diagnosis:
-    """The record with every location that can be shown."""
-    findings = found.findings or ()
-    calls = [*dict.fromkeys(moment.call for one in findings for moment in one.story)]
-    if not calls:
-        return found
-    trial, subject = loops[0].runner.trial, loops[0].runner.visitor.subject
-    if subject.operations is None or not subject.description.stack_hooks:
-        return found
-    began = time.monotonic()
-    allowed = max(_SECONDS, _SHARE * found.calls.seconds if found.calls else 0.0)
-    locator = _Locator(loops, allowed, max(GRACE, loops[0].deadline - began))
+class Traced(NamedTuple):
+    """The stacks of calls, as one copy has found them."""
+
+    stacks: Mapping[Call, Lines] = {}
+    obstacle: str = ""
+    """Why a call may have got no line; empty if none was sought."""
+
+
+def trace(
+    findings: Sequence[Finding], known: Mapping[VisitRunner, Sequence[Request]], began: float, deadline: float
+) -> Traced:
+    """``known``: the requests that can be sent again.  ``began``, ``deadline``: those of the experiments."""
+    calls = [*dict.fromkeys(moment.call for finding in findings for moment in finding.story)]
+    runner, now = next(iter(known)), time.monotonic()
+    subject = runner.visitor.subject
+    if not calls or subject.operations is None or not subject.description.stack_hooks:
+        return Traced()
+    origins = {request: other.origin for other, requests in known.items() for request in requests}
+    locator = _Locator(
+        runner.visitor, origins, max(_SECONDS, _SHARE * (now - began)), max(GRACE, deadline - now)
+    )
     if not (locator.sources.has_hooked_code or locator.sources.has_compiled_code):
-        return _without_lines(found, "the project has no sources in Python, Node.js, Ruby, Java or Go")
-    trial.phase("finding the lines")
-    try:
-        with contextlib.suppress(
-            ComponentError, Failure, OSError, SessionError
-        ):  # findings stand without lines
-            if loops[0].runner.is_disturbed:
-                loops[0].runner.resume(loops[0].notes.writes)
-            trial.perform(lambda x: locator.run(x, calls, {finding.call for finding in findings}))
-    except KeyboardInterrupt:
-        trial.stopped = True
-        raise Interrupted(replace(found, interrupted=True)) from None
-    if found.calls and found.only_writes:
-        seconds = round(found.calls.seconds + time.monotonic() - began, 1)
-        found = replace(found, calls=replace(found.calls, seconds=seconds))
-    found = replace(found, findings=tuple(_located(one, locator.stacks) for one in findings))
-    return _without_lines(found, locator.obstacle)
+        return Traced({}, "the project has no sources in Python, Node.js, Ruby, Java or Go")
+    runner.trial.phase("finding the lines")
+    with contextlib.suppress(ComponentError, Failure, OSError, SessionError):  # findings stand without lines
+        if runner.is_disturbed:
+            runner.resume()
+        runner.trial.perform(lambda x: locator.run(x, calls, {finding.call for finding in findings}))
+    return Traced(locator.stacks, locator.obstacle)
+
+
+def with_lines(found: Diagnosis, *traces: Traced) -> Diagnosis:
+    """The record with every location that can be shown.  Each stack helps to read the others."""
+    stacks = {call: lines for traced in traces for call, lines in traced.stacks.items() if lines}
+    if not (why := next((traced.obstacle for traced in traces if traced.obstacle), "")):
+        return found
+    found = replace(found, findings=tuple(_located(finding, stacks) for finding in found.findings or ()))
+    return _without_lines(found, why)
 
 
 def _without_lines(found: Diagnosis, why: str) -> Diagnosis:
@@ -222,11 +231,11 @@ class _Dumping:
 
 
 class _Locator:
-    def __init__(self, loops: Sequence[Loop], seconds: float, most: float) -> None:
-        self.visitor, self.subject = loops[0].runner.visitor, loops[0].runner.visitor.subject
+    def __init__(
+        self, visitor: Visitor, origins: Mapping[Request, Origin], seconds: float, most: float
+    ) -> None:
+        self.visitor, self.subject, self.origins = visitor, visitor.subject, origins
         self.sources = Sources(self.subject.description.root, self.subject.services.values())
-        self.origins = {request: loop.runner.origin for loop in loops for request in loop.notes.requests}
-        self.origins |= {request: loop.runner.origin for loop in loops for request in loop.notes.readers}
         self.requests: dict[Call, Request] = {}
         for request in (one for one in self.origins if one.works):
             for call, timed in request.calls.items():

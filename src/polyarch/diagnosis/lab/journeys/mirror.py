@@ -1,4 +1,4 @@
-"""Repeats in a second copy what people send to the first, while they do so.  It uses its own tokens."""
+"""Repeats in a further copy what people send to the first, while they do so.  It uses its own tokens."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _PAUSE, _BEHIND = 0.25, 2.0
 """Seconds between two tries of a page that fails, and for all tries beyond the people's own wait."""
 
 
-class Relayed(Record, frozen=True, tag=True):
+class Relayed(Record, frozen=True):
     """A request to the first copy, and its answer."""
 
     service: str
@@ -61,7 +61,6 @@ async def mirror(watcher: Watcher, steps: AsyncIterator[Relayed]) -> None:
             await asyncio.sleep(_PAUSE)
         else:
             tokens |= substitutes(step.response, response)
-    remember_secrets(watcher)
 
 
 def remember_secrets(watcher: Watcher) -> None:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import functools
+import math
+import time
 from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
@@ -22,6 +24,7 @@ from polyarch.diagnosis.lab.runner.origins import Origin
 from polyarch.diagnosis.lab.runner.plans import Patience, Plan, Sent, Sequel
 from polyarch.diagnosis.lab.runner.recovery import KNOWN
 from polyarch.diagnosis.lab.subject import awaited
+from polyarch.diagnosis.lab.time_limit import TOO_LATE
 from polyarch.diagnosis.oracle.observation import Answer, Observation
 from polyarch.own_systems.workload.recording.substitutes import substitutes, with_substitutes
 from polyarch.own_systems.workload.statuses import PATIENCE
@@ -54,7 +57,11 @@ class Rewound(Origin):
         """For the page after a redirect: the cookies that came with it, which may hold a message."""
         self._prepared: dict[tuple[int, tuple[Sent, ...]], State] = {}
         """The states after the requests that plans send first."""
+        self.deadline = math.inf
+        """The monotonic time after which no control begins, and no replay goes on."""
         self._has_left_a_job = False
+        self._reached: Shown | None = None
+        """The step up to which the programs have been sent the journey again since their latest start."""
 
     async def _performed(
         self, x: Experimenter, plan: Plan, patience: Patience, sequel: Sequel
@@ -82,6 +89,11 @@ class Rewound(Origin):
 
     async def suspects(self, x: Experimenter, request: Request) -> list[Plan]:
         return await self.health.suspects(x, self._shown(request))
+
+    def check_the_time(self) -> None:
+        """``Unreadable`` after the deadline."""
+        if time.monotonic() > self.deadline:
+            raise Unreadable(TOO_LATE)
 
     def _shown(self, request: Request) -> Shown:
         return self.shown[request.at]
@@ -176,7 +188,7 @@ class Rewound(Origin):
 
     async def restart(self, x: Experimenter) -> None:
         """Let the user's programs forget everything, and nginx which of them it avoids."""
-        subject = self.subject
+        subject, self._reached = self.subject, None
         for what in "", "nginx":
             await subject.restart(x, [name for name in subject.parts if subject.services[name].what == what])
         await awaited(self.watcher.until_ready())
@@ -189,16 +201,27 @@ class Rewound(Origin):
         await self.restart(x)
         self._prepared.clear()
         for step in steps[:-1]:
+            self.check_the_time()
             step.before = await self.state()
             await self._repeat(x, step)
-        until.before = await self.state()
+        until.before, self._reached = await self.state(), until
 
     async def log_in(self, x: Experimenter, until: Shown) -> bool:
         """Like ``replay`` without the restart.  It changes nothing unless every write succeeds again."""
+        return await self.go_on_to(x, until) or await self._repeat_all(x, self._leading_to(until))
+
+    async def go_on_to(self, x: Experimenter, until: Shown) -> bool:
+        """Like ``log_in``, from the step at which the latest replay has ended.  False if that is later."""
         steps = self._leading_to(until)
+        if self._reached is None or self._reached not in steps[:-1]:
+            return False
+        return await self._repeat_all(x, steps[steps.index(self._reached) :])
+
+    async def _repeat_all(self, x: Experimenter, steps: Sequence[Shown]) -> bool:
         states = [steps[0].before]
         await self.rewind(x, states[0])
         for step in steps[:-1]:
+            self.check_the_time()
             response = await self._repeat(x, step)
             is_needed = step.works and not step.is_read and step.seen.answers[0].accepted
             if is_needed and not step.accepts(response):
@@ -207,6 +230,7 @@ class Rewound(Origin):
         self._prepared.clear()
         for step, state in zip(steps, states):
             step.before = state
+        self._reached = steps[-1]
         return True
 
     def _leading_to(self, until: Shown) -> list[Shown]:

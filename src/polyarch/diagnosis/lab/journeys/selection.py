@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
+from urllib.parse import unquote
+
+from msgspec.structs import replace
 
 from polyarch.diagnosis.findings.request_names import route_of
 from polyarch.diagnosis.lab.journeys.operations import label_of, operation_of
 from polyarch.diagnosis.lab.journeys.shown import Journey, Shown
+from polyarch.diagnosis.oracle.checkers.sequences import stored_values
 from polyarch.diagnosis.oracle.usual.effects import Pattern
 from polyarch.diagnosis.oracle.usual.sent import verb_of
 from polyarch.own_systems.workload.messages.redis import only_stores
@@ -37,8 +42,10 @@ def changes_the_schema(shown: Shown) -> bool:
 def writes_of(journey: Journey) -> list[Shown]:
     """The first request of each kind of write.  Each gets a name of its own."""
     kinds: dict[object, Shown] = {}
+    names: set[str] = set()
     for one in filter(_is_write, journey.shown):
-        kinds.setdefault((_kind_of(one), operation_of(one)), one)
+        kinds.setdefault((_kind_of(one, names), operation_of(one)), one)
+        names |= _names_given_by(one)
     _name_apart([*kinds.values()])
     for number, one in enumerate(kinds.values()):
         if number >= MOST_KINDS:
@@ -75,9 +82,24 @@ def _is_write(shown: Shown) -> bool:
     return bool(work_of(shown) or usual.writes or is_hidden)
 
 
-def _kind_of(shown: Shown) -> tuple[object, ...]:
-    """Pages that all do the same, such as counting a view, are of one kind."""
+def _names_given_by(write: Shown) -> set[str]:
+    """The texts that its user has chosen for a new row, as they may stand in a path."""
+    new = replace(write.seen, changes=tuple(change for change in write.seen.changes if change.before is None))
+    stored = {_slug(value) for value in stored_values(new)}
+    return {_slug(text) for text in write.entered} & stored - {""}
+
+
+def _slug(text: str) -> str:
+    return "-".join(re.findall(r"[^\W_]+", text.lower()))
+
+
+def _kind_of(shown: Shown, names: Collection[str] = ()) -> tuple[object, ...]:
+    """Pages that all do the same, such as counting a view, are of one kind.  So are requests whose paths
+    differ only in the ``names`` of things that the journey has made."""
     work = frozenset(one.kind for one in work_of(shown))
     if shown.is_read:
         return (work,)
-    return shown.service, route_of(shown.name), work
+    method, _, target = route_of(shown.name).partition(" ")
+    path, _, query = target.partition("?")
+    parts = tuple("*" if _slug(unquote(part)) in names else part for part in path.split("/"))
+    return shown.service, method, parts, query, work

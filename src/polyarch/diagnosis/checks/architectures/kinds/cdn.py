@@ -20,17 +20,9 @@ from polyarch.diagnosis.checks.architectures.local_state import CREDENTIALS
 from polyarch.diagnosis.checks.architectures.move import Move
 from polyarch.diagnosis.checks.architectures.plays import distinct
 from polyarch.diagnosis.checks.architectures.unchanged import Difference, Unchanged, page_clause
+from polyarch.diagnosis.engine.steps import Remark, Report, Require
 from polyarch.diagnosis.findings.record import Finding
-from polyarch.diagnosis.lab.instances.steps import (
-    CannotTry,
-    Outcome,
-    Remark,
-    Report,
-    Require,
-    Restart,
-    Restore,
-    Send,
-)
+from polyarch.diagnosis.lab.instances.steps import CannotTry, Outcome, Restart, Restore, Send
 from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.lab.stores import counted

@@ -12,17 +12,8 @@ from polyarch.diagnosis.checks.architectures.local_state import Cause, Suspect, 
 from polyarch.diagnosis.checks.architectures.move import Move
 from polyarch.diagnosis.checks.architectures.plays import before, distinct, play, probe
 from polyarch.diagnosis.checks.architectures.unchanged import Difference, Unchanged
-from polyarch.diagnosis.lab.instances.steps import (
-    FIRST,
-    SECOND,
-    CannotTry,
-    Outcome,
-    Remark,
-    Report,
-    Restart,
-    Send,
-    Withhold,
-)
+from polyarch.diagnosis.engine.steps import Remark, Report, Withhold
+from polyarch.diagnosis.lab.instances.steps import FIRST, SECOND, CannotTry, Outcome, Restart, Send
 from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.lab.stores import counted
@@ -145,4 +136,6 @@ def _timers(known: Unchanged) -> Steps[None]:
 
 # A platform also keeps warm instances, and runs them side by side.
 _SIDE_BY_SIDE = Cause.STALE.value, "race-across", "no-second-start"
-MOVE = Move("functions", 2, experiments, needs_spares=True, includes="replicas", inherited=_SIDE_BY_SIDE)
+MOVE = Move(
+    "functions", 2, experiments, cost=4, needs_spares=True, includes="replicas", inherited=_SIDE_BY_SIDE
+)

@@ -15,18 +15,9 @@ from polyarch.diagnosis.checks.architectures.findings import finding, some
 from polyarch.diagnosis.checks.architectures.move import Move
 from polyarch.diagnosis.checks.architectures.plays import play
 from polyarch.diagnosis.checks.architectures.unchanged import Difference, Unchanged
+from polyarch.diagnosis.engine.steps import Remark, Report, Require, Withhold
 from polyarch.diagnosis.findings.record import Finding
-from polyarch.diagnosis.lab.instances.steps import (
-    Attach,
-    Detach,
-    NoStart,
-    Remark,
-    Report,
-    Require,
-    Restart,
-    Send,
-    Withhold,
-)
+from polyarch.diagnosis.lab.instances.steps import Attach, Detach, NoStart, Restart, Send
 from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.lab.stores import counted
@@ -235,4 +226,4 @@ def _without_a_symptom(known: Unchanged, done: _Pass, feature: Feature) -> Findi
     )  # fmt: skip
 
 
-MOVE = Move("pooler", 5, experiments)
+MOVE = Move("pooler", 5, experiments, cost=1)

@@ -13,20 +13,9 @@ from polyarch.diagnosis.checks.architectures.findings import finding, some
 from polyarch.diagnosis.checks.architectures.move import Move
 from polyarch.diagnosis.checks.architectures.plays import before, distinct, play
 from polyarch.diagnosis.checks.architectures.unchanged import Difference, Unchanged
+from polyarch.diagnosis.engine.steps import Remark, Report, Require, Withhold
 from polyarch.diagnosis.findings.record import Finding, Severity
-from polyarch.diagnosis.lab.instances.steps import (
-    Attach,
-    CannotTry,
-    Detach,
-    Operate,
-    Remark,
-    Report,
-    Require,
-    Restart,
-    Restore,
-    Send,
-    Withhold,
-)
+from polyarch.diagnosis.lab.instances.steps import Attach, CannotTry, Detach, Operate, Restart, Restore, Send
 from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.lab.stores import counted
@@ -285,4 +274,4 @@ class _WholePages(_Lag):
         return not difference or difference.outcome.page.is_accepted
 
 
-MOVE = Move("read-replica", 4, experiments, needs_a_standby=True)
+MOVE = Move("read-replica", 4, experiments, cost=2, needs_a_standby=True)

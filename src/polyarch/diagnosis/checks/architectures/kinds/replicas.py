@@ -10,27 +10,25 @@ from msgspec.structs import replace
 
 from polyarch.diagnosis.checks.architectures import timers
 from polyarch.diagnosis.checks.architectures.banners import about_banners, is_a_banner
+from polyarch.diagnosis.checks.architectures.crossing import race_across
 from polyarch.diagnosis.checks.architectures.findings import finding, some
 from polyarch.diagnosis.checks.architectures.http_caching import lifetime
 from polyarch.diagnosis.checks.architectures.local_state import Suspect, explain, try_without_files
 from polyarch.diagnosis.checks.architectures.move import Move
 from polyarch.diagnosis.checks.architectures.plays import before, go_on, play, probe, rule_out_chance
 from polyarch.diagnosis.checks.architectures.unchanged import Difference, Unchanged, late_writes
+from polyarch.diagnosis.engine.steps import Remark, Report, Withhold
 from polyarch.diagnosis.findings.record import Finding
 from polyarch.diagnosis.lab.instances.steps import (
     BOTH,
     FIRST,
     SECOND,
     NoStart,
-    RaceAcross,
-    Remark,
-    Report,
     Restart,
     Restore,
     Run,
     Send,
     StartAnew,
-    Withhold,
 )
 from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.steps import Steps
@@ -244,7 +242,7 @@ def _first_start(known: Unchanged) -> Steps[None]:
         return
     tables, times = [*alone.rows], 0
     for _ in range(_STARTS):
-        both = yield from StartAnew()
+        both = yield from StartAnew(known.calls_at_start)
         if larger := [table for table in tables if both.rows.get(table, 0) > alone.rows[table] > 0]:
             tables, times = larger, times + 1
         if times != 1:
@@ -278,7 +276,8 @@ def _races(known: Unchanged, affected: Collection[Shown]) -> Steps[str]:
     if not (writes := [step for step in known.compared if not step.is_read]):
         return "there is no write to race"
     yield Restart(known.start, BOTH)
-    crossed = yield from RaceAcross((yield from go_on(known, known.steps)), writes)
+    run = yield from go_on(known, known.steps)
+    crossed = yield from race_across(run, [write for write in known.writes if write in writes], known.scope)
     for race in crossed.findings:
         evidence = f"{race.evidence} That needs two instances: within one, this overlap ends as it should."
         yield Report(
@@ -298,4 +297,4 @@ def _races(known: Unchanged, affected: Collection[Shown]) -> Steps[str]:
     return f"no new race in {counted(crossed.overlaps, 'overlap')}"
 
 
-MOVE = Move("replicas", 1, experiments, needs_spares=True)
+MOVE = Move("replicas", 1, experiments, cost=3, needs_spares=True)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 from msgspec.structs import replace
 
@@ -17,7 +17,7 @@ from polyarch.diagnosis.findings.merging import UNMATCHED
 from polyarch.diagnosis.findings.record import CONFIRMED, REPEATED_AMOUNT, Diagnosis
 from polyarch.diagnosis.findings.request_names import is_listed
 from polyarch.diagnosis.lab.runner.learning import Learner, Request
-from polyarch.diagnosis.lab.runner.perform import Runner, VisitRunner
+from polyarch.diagnosis.lab.runner.perform import VisitRunner
 from polyarch.diagnosis.lab.stores import counted
 from polyarch.diagnosis.oracle.aims import RACE
 from polyarch.diagnosis.oracle.call_records import (
@@ -40,9 +40,11 @@ from polyarch.runtimes.links.call_names import OPAQUE, may_write
 _WHY = {"late": "its work still waited in a queue", "missed": "the call could not be found again"}
 
 
-def coverage(runner: VisitRunner, notes: Notes, planned: Collection[str]) -> Calls:
-    """The record of the faults.  ``planned``: the requests whose calls this copy or another is to break."""
-    learner, requests, results = runner.learner, notes.writes, notes.of(Result)
+def coverage(runner: VisitRunner, notes: Notes) -> Calls:
+    """The record of the faults that this copy has made."""
+    learner, results = runner.learner, notes.of(Result)
+    own = {*notes.requests, *(result.request for result in results)}
+    requests = [write for write in notes.writes if write in own and write.calls]
     single = [one for one in results if len(one.aims) == 1 and not one.is_retry]
     writes, gaps = accounted(learner, notes.scope.takes)
     found = Calls(
@@ -53,14 +55,7 @@ def coverage(runner: VisitRunner, notes: Notes, planned: Collection[str]) -> Cal
         writes=writes,
         experiments=runner.performed,
     )
-    found = found.with_gaps([*gaps, *_doubts([one for one in results if len(one.aims) == 1])])
-    if not isinstance(runner, Runner):
-        return found
-    totals, struck = runner.loads.totals, {*planned, *(result.request.name for result in results)}
-    working = (step for step in learner.requests if step.usual.effect.patterns and not step.usual.is_read)
-    loads = {at for step in working for at in totals.met(step.label, step.usual) if totals.loads[at].answers}
-    others = [request for request in notes.requests if request.name not in struck]
-    return replace(found, loads=len(loads)).with_gaps(gaps_under_load(totals, others))
+    return found.with_gaps([*gaps, *_doubts([one for one in results if len(one.aims) == 1])])
 
 
 def with_call_verdicts(found: Diagnosis, learner: Learner, notes: Notes) -> Diagnosis:

@@ -17,6 +17,7 @@ from polyarch.diagnosis.checks.writes.calls.findings import (
 from polyarch.diagnosis.checks.writes.calls.harm import is_mere_surplus
 from polyarch.diagnosis.checks.writes.calls.pairs import Pair
 from polyarch.diagnosis.checks.writes.notes import Notes
+from polyarch.diagnosis.engine.steps import Confirm, Doubt, Report
 from polyarch.diagnosis.findings.damage import BYPASSED
 from polyarch.diagnosis.findings.record import Finding
 from polyarch.diagnosis.findings.request_names import is_called
@@ -24,16 +25,7 @@ from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.runner.learning import IDLE, Request
 from polyarch.diagnosis.lab.runner.plans import Patience, Plan, Sent, plan_of
 from polyarch.diagnosis.lab.runner.visits import QUIET
-from polyarch.diagnosis.lab.steps import (
-    Abandon,
-    CheckInvariants,
-    Confirm,
-    Doubt,
-    Note,
-    Observe,
-    Reference,
-    Steps,
-)
+from polyarch.diagnosis.lab.steps import Abandon, CheckInvariants, Observe, Reference, Steps
 from polyarch.diagnosis.oracle.aims import RACE, Call
 from polyarch.diagnosis.oracle.call_records import Gap, Race
 from polyarch.diagnosis.oracle.checkers.races import (
@@ -153,7 +145,7 @@ def _with_head_starts(plan: Plan) -> list[Plan]:
 
 def _note(notes: Notes, pair: Pair, seen: Observation) -> Steps[None]:
     if seen.hit:
-        yield Note(Raced(pair, seen))
+        notes.add(Raced(pair, seen))
     if seen.aims[0].call in pair.first.calls:
         yield CheckInvariants(race_premise(pair, seen.aims[0].call, notes.scope.repeat))
 
@@ -283,7 +275,7 @@ def _confirm(
     gaps = undecided(notes, pair, "a wrong result did not repeat", [item.ignore for item in first.wrong])
     patience = _patience(plan, orders, QUIET if notes.is_prompt else _PATIENT)
     if finding := (yield from Confirm(plan, judge, gaps, patience, later=later)):
-        yield Note(Caught(pair, finding, records[0]))
+        notes.add(Caught(pair, finding, records[0]))
     return finding is not None
 
 
@@ -308,12 +300,13 @@ def _still_works(request: Request) -> Steps[bool]:
 
 def _abandon(notes: Notes, pair: Pair, orders: Sequence[Usual], seen: Observation) -> Steps[None]:
     """Judge an overlap after which the request keeps failing."""
-    found, finding = judge_race(orders, [sent.request.usual for sent in pair.sent], seen), None
+    found = judge_race(orders, [sent.request.usual for sent in pair.sent], seen)
     if found.outcome == "race":
         finding = race_finding(pair, seen, found, notes.scope.repeat)
         once = f"Afterwards {pair.first.name} keeps failing, so this was seen only once."
         finding = replace(finding, evidence=f"{finding.evidence} {once}")
-        yield Note(Caught(pair, finding, race_record(pair, seen, found)))
+        notes.add(Caught(pair, finding, race_record(pair, seen, found)))
+        yield Report(finding)
     else:
         yield Doubt(undecided(notes, pair, "afterwards its visit no longer works"))
-    yield Abandon(pair.first, finding)
+    yield Abandon(pair.first)

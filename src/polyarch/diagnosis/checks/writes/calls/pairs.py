@@ -127,13 +127,14 @@ def pairs_of(request: Request, requests: Sequence[Request]) -> Iterator[Pair]:
 def pairs_of_readers(requests: Sequence[Request]) -> Iterator[Pair]:
     """Two users who read, and a read that fills a cache beside a write of what it has read."""
     reads = [one for one in requests if one.usual.is_read and one.calls and one.works]
+    readers = {*reads}
     for read in {one.name: one for one in reversed(reads)}.values():
         if not read.route.is_rewound:
             if "unique" in read.step.request.placeholders:
                 yield Pair(read, Sent(read, 1))
             continue
         names = [call.name for call in read.calls]
-        alike = (one for one in _near(read) if one in reads and [call.name for call in one.calls] == names)
+        alike = (one for one in _near(read) if one in readers and [call.name for call in one.calls] == names)
         if other := next((one for one in alike if one.person != read.person), None):
             yield Pair(read, Sent(other))
         if _fills_a_cache(read):

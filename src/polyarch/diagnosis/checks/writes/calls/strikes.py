@@ -14,6 +14,7 @@ from polyarch.diagnosis.checks.writes.calls.findings import finding_of, premise
 from polyarch.diagnosis.checks.writes.calls.harm import is_mere_surplus
 from polyarch.diagnosis.checks.writes.calls.results import Result
 from polyarch.diagnosis.checks.writes.notes import Notes
+from polyarch.diagnosis.engine.steps import Confirm
 from polyarch.diagnosis.findings.record import Finding
 from polyarch.diagnosis.lab.journeys.sequels import rest_of_the_journey
 from polyarch.diagnosis.lab.journeys.shown import Shown
@@ -21,15 +22,7 @@ from polyarch.diagnosis.lab.runner.lasting_faults import REFUSING
 from polyarch.diagnosis.lab.runner.learning import Request
 from polyarch.diagnosis.lab.runner.plans import Patience, Plan, plan_of
 from polyarch.diagnosis.lab.runner.recovery import link_of, recovery_seconds
-from polyarch.diagnosis.lab.steps import (
-    CheckInvariants,
-    Confirm,
-    LearnMore,
-    Note,
-    Observe,
-    Steps,
-    WaitedInVain,
-)
+from polyarch.diagnosis.lab.steps import CheckInvariants, LearnMore, Observe, Steps, WaitedInVain
 from polyarch.diagnosis.oracle.aims import LATE, REFUSED, Aim
 from polyarch.diagnosis.oracle.call_records import PROMISED, WRONG
 from polyarch.diagnosis.oracle.checkers.repeats import is_repaired_by_a_retry
@@ -62,7 +55,7 @@ def strike(
     if result.has_surplus_mail and request.works:
         again = yield from Observe(plan_of(request, aims, len(result.seen.answers)))
         result.mails_again = again.is_valid and Result(request, again).has_surplus_mail
-    yield Note(result)
+    notes.add(result)
     return result
 
 

@@ -11,16 +11,20 @@ from polyarch.diagnosis.checks.writes.calls.between_services import calls_for
 from polyarch.diagnosis.checks.writes.calls.findings import crash_risk, finding_of, mail_risk
 from polyarch.diagnosis.checks.writes.calls.results import Result
 from polyarch.diagnosis.checks.writes.calls.strikes import strike
-from polyarch.diagnosis.checks.writes.kind import Ending, ExperimentKind, Inquiry
+from polyarch.diagnosis.checks.writes.kind import BETWEEN, EXTRAS, OWN, ExperimentKind, Inquiry
 from polyarch.diagnosis.checks.writes.notes import Notes
+from polyarch.diagnosis.engine.experiment import Conclusion, Finished, NotApplicable
 from polyarch.diagnosis.engine.ledger import not_fully_tested
+from polyarch.diagnosis.engine.steps import Doubt
 from polyarch.diagnosis.findings.damage import merged_by
 from polyarch.diagnosis.findings.record import Finding
 from polyarch.diagnosis.lab.runner.learning import Request
-from polyarch.diagnosis.lab.steps import Doubt, Note, Steps, Suspects
+from polyarch.diagnosis.lab.steps import Steps, Suspects
 from polyarch.diagnosis.oracle.aims import (
     AT_CALLS,
     BETWEEN_SERVICES,
+    HELD,
+    KILLED,
     LATE,
     LOST_REPLY,
     LOST_REQUEST,
@@ -41,25 +45,34 @@ _ALIKE = 3
 """Of the calls in a loop, so many are struck, and the last."""
 
 
-def inquiries(notes: Notes) -> Iterator[Inquiry]:
+def inquiries(notes: Notes, write: Request) -> Iterator[Inquiry]:
     """The calls to caches come last."""
-    wanted = aims(notes)
-    for request, aim in sorted(wanted, key=lambda pair: _writes_only_doubtful_data(*pair)):
-        yield Inquiry(request, partial(_break_call, notes, request, aim), aim)
-    for request in dict(wanted):
-        if request.usual.is_rewound:
-            yield Inquiry(request, partial(_find_what_has_wedged, notes, request))
+    wanted = sorted(aims(notes, write), key=lambda aim: _writes_only_doubtful_data(write, aim))
+    lanes = [_lane_of(notes, write, aim) for aim in wanted]
+    for number, (aim, lane) in enumerate(zip(wanted, lanes)):
+        yield Inquiry(
+            write,
+            partial(_break_call, notes, write, aim),
+            aim,
+            lane=lane,
+            is_first=lane == OWN and OWN not in lanes[:number],
+            is_extra=lane == EXTRAS,
+        )
+    if write.usual.is_rewound:
+        yield Inquiry(write, partial(_find_what_has_wedged, notes, write), sums_up=True)
 
 
-def aims(notes: Notes) -> list[tuple[Request, Aim]]:
+def aims(notes: Notes, write: Request) -> list[Aim]:
     """The wanted faults."""
-    return [
-        (request, Aim(call, way))
-        for way in notes.scope.ways_at_calls
-        for request in notes.writes
-        for call in request.calls
-        if _is_wanted(notes, request, Aim(call, way))
-    ]
+    possible = (Aim(call, way) for way in notes.scope.ways_at_calls for call in write.calls)
+    return [aim for aim in possible if _is_wanted(notes, write, aim)]
+
+
+def _lane_of(notes: Notes, write: Request, aim: Aim) -> str:
+    if aim.way in (REFUSED, KILLED):
+        return BETWEEN
+    is_plain = aim.way == LATE or (aim.way != HELD and write.usual.may_write(aim.call))
+    return EXTRAS if notes.scope.has_extras and not is_plain else OWN
 
 
 def _is_wanted(notes: Notes, request: Request, aim: Aim) -> bool:
@@ -108,30 +121,30 @@ def _next(call: Call) -> Call:
     return replace(call, occurrence=call.occurrence + 1)
 
 
-def _break_call(notes: Notes, request: Request, aim: Aim) -> Steps[Ending]:
+def _break_call(notes: Notes, request: Request, aim: Aim) -> Steps[Conclusion]:
     results = notes.of(Result)
     wedged = {result.aims[0].call.caller for result in results if result.seen.recovery.cure == "restart"}
     if notes.scope.quick and aim.call.caller in wedged:  # each further call would cost another long wait
         why = f"{aim.call.caller} stops working after a failed call, so --quick left out its others"
-        yield Note(Result(request, Observation(aims=(aim,), hit=False, gap=why)))
-        return Ending.JUDGED
+        notes.add(Result(request, Observation(aims=(aim,), hit=False, gap=why)))
+        return Finished()
     earlier = [result for result in results if result.request is request and result.aims[0].way == LOST_REPLY]
     has_failed = any(result.aims[0].call == aim.call and result.outcome in WRONG for result in earlier)
     if notes.scope.quick and aim.way == LATE and has_failed:
-        return Ending.NEEDLESS  # its caller mishandles a failure there anyway, and a timeout takes long
+        return NotApplicable()  # its caller mishandles a failure there anyway, and a timeout takes long
     result = yield from strike(notes, request, [aim])
     if notes.scope.quick and aim.way == LOST_REPLY and _may_differ_if_lost(result, earlier):
         yield from strike(notes, request, [Aim(aim.call, LOST_REQUEST)])
-    return Ending.JUDGED
+    return Finished()
 
 
-def _find_what_has_wedged(notes: Notes, request: Request) -> Steps[Ending]:
+def _find_what_has_wedged(notes: Notes, request: Request) -> Steps[Conclusion]:
     """Faults share a control while the system recovers.  Once it does not, each is repeated with its own."""
     for plan in (yield from Suspects(request)):
         if (yield from strike(notes, request, plan.aims)).outcome == "stuck":
             yield Doubt([not_fully_tested(request.name, PROMISED, "it stops working after a failed call")])
             break
-    return Ending.NEEDLESS
+    return NotApplicable()
 
 
 def _may_differ_if_lost(result: Result, earlier: Sequence[Result]) -> bool:

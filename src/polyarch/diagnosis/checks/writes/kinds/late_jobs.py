@@ -15,14 +15,17 @@ from polyarch.diagnosis.checks.writes.calls.overlaps import undecided
 from polyarch.diagnosis.checks.writes.calls.pairs import Pair, points_of, standing_for
 from polyarch.diagnosis.checks.writes.calls.rows import changed_rows
 from polyarch.diagnosis.checks.writes.calls.sequence import sequence_of
-from polyarch.diagnosis.checks.writes.kind import Ending, ExperimentKind, Inquiry
+from polyarch.diagnosis.checks.writes.kind import ExperimentKind, Inquiry
 from polyarch.diagnosis.checks.writes.notes import Notes
+from polyarch.diagnosis.engine.experiment import Conclusion, Finished, NotApplicable
+from polyarch.diagnosis.engine.steps import Confirm, Doubt
 from polyarch.diagnosis.findings.of_outages import NOT_TRIED
 from polyarch.diagnosis.findings.record import Finding, Moment
 from polyarch.diagnosis.findings.request_names import route_of
 from polyarch.diagnosis.lab.journeys.shown import Shown
+from polyarch.diagnosis.lab.runner.learning import Request
 from polyarch.diagnosis.lab.runner.plans import Plan, Sent
-from polyarch.diagnosis.lab.steps import Confirm, Doubt, Observe, Reference, Steps
+from polyarch.diagnosis.lab.steps import Observe, Reference, Steps
 from polyarch.diagnosis.oracle.aims import LATE, LATE_JOBS, RACE, Call
 from polyarch.diagnosis.oracle.checkers import overtaking
 from polyarch.diagnosis.oracle.checkers.sequences import Edit, row_of
@@ -51,12 +54,12 @@ _POISONED = Cause(
 )
 
 
-def inquiries(notes: Notes) -> Iterator[Inquiry]:
-    """One for each write with a job, and each later write to the same tables."""
-    for write in notes.writes:
-        if isinstance(write, Shown) and not write.is_read and write.usual.workers:
-            for rival in _rivals(notes, write):
-                yield Inquiry(write, partial(_overtake, notes, Pair(write, Sent(rival), holds_worker=True)))
+def inquiries(notes: Notes, write: Request) -> Iterator[Inquiry]:
+    """For a write with a job, one for each later write to the same tables."""
+    if isinstance(write, Shown) and not write.is_read and write.usual.workers:
+        for rival in _rivals(notes, write):
+            pair = Pair(write, Sent(rival), holds_worker=True)
+            yield Inquiry(write, partial(_overtake, notes, pair), partner=rival)
 
 
 def _later_writes(write: Shown) -> list[Shown]:
@@ -76,13 +79,13 @@ def _rivals(notes: Notes, write: Shown) -> list[Shown]:
     return [*found.values()][:_RIVALS]
 
 
-def _overtake(notes: Notes, pair: Pair) -> Steps[Ending]:
+def _overtake(notes: Notes, pair: Pair) -> Steps[Conclusion]:
     points = [call for call in points_of(pair, quick=True) if _is_chosen(notes, call)]
     if not points:
-        return Ending.NEEDLESS
+        return NotApplicable()
     in_order = yield from Reference(pair.plan(pair.sent), 2)
     if in_order is None or not all(answer.accepted for answer in in_order.samples[0].answers):
-        return Ending.NEEDLESS
+        return NotApplicable()
     contested = overtaking.contests(pair.first.usual, in_order)
 
     def is_open(seen: Observation) -> bool:
@@ -101,7 +104,7 @@ def _overtake(notes: Notes, pair: Pair) -> Steps[Ending]:
             found = None
         if found:
             break
-    return Ending.JUDGED
+    return Finished()
 
 
 def _has_a_job_waiting(notes: Notes, pair: Pair, in_order: Usual, seen: Observation) -> bool:
@@ -243,7 +246,7 @@ def _name(place: Place) -> str:
 KIND = ExperimentKind(
     name=LATE_JOBS,
     decides=(RACE,),
-    is_wanted=lambda scope: (scope.races or LATE in scope.ways) and not scope.call and not scope.is_a_share,
+    is_wanted=lambda scope: (scope.races or LATE in scope.ways) and not scope.call,
     inquiries=inquiries,
     way=RACE,
     rank=5,

@@ -7,12 +7,15 @@ from functools import partial
 
 from polyarch.diagnosis.checks.writes.calls.findings import Cause, order_finding
 from polyarch.diagnosis.checks.writes.calls.pairs import twice
-from polyarch.diagnosis.checks.writes.kind import Ending, ExperimentKind, Inquiry
+from polyarch.diagnosis.checks.writes.kind import ExperimentKind, Inquiry
 from polyarch.diagnosis.checks.writes.notes import Notes
+from polyarch.diagnosis.engine.experiment import Conclusion, Finished, NotApplicable
+from polyarch.diagnosis.engine.steps import Confirm, Doubt
 from polyarch.diagnosis.findings.record import Finding
 from polyarch.diagnosis.lab.journeys.shown import Shown
+from polyarch.diagnosis.lab.runner.learning import Request
 from polyarch.diagnosis.lab.runner.plans import Plan, Sent
-from polyarch.diagnosis.lab.steps import Confirm, Doubt, Observe, Reference, Steps
+from polyarch.diagnosis.lab.steps import Observe, Reference, Steps
 from polyarch.diagnosis.oracle.aims import RACE
 from polyarch.diagnosis.oracle.call_records import Gap
 from polyarch.diagnosis.oracle.checkers.repeats import doubled_work
@@ -26,21 +29,20 @@ _OFFER = Cause(
 )
 
 
-def inquiries(notes: Notes) -> Iterator[Inquiry]:
-    """One for each write of a journey that stores a value which a page has offered."""
-    for write in notes.writes:
-        if isinstance(write, Shown) and not write.is_read:
-            sent = {*write.form.path.split("/"), *(value for _, value in write.form.fields)}
-            chosen = sent & stored_values(write.seen)
-            offering = (page for page in write.earlier_pages if offers(page.response.body) & chosen)
-            if page := next(offering, None):
-                yield Inquiry(write, partial(_take_twice, notes, write, page, chosen))
+def inquiries(notes: Notes, write: Request) -> Iterator[Inquiry]:
+    """One for a write of a journey that stores a value which a page has offered."""
+    if isinstance(write, Shown) and not write.is_read:
+        sent = {*write.form.path.split("/"), *(value for _, value in write.form.fields)}
+        chosen = sent & stored_values(write.seen)
+        offering = (page for page in write.earlier_pages if offers(page.response.body) & chosen)
+        if page := next(offering, None):
+            yield Inquiry(write, partial(_take_twice, notes, write, page, chosen))
 
 
-def _take_twice(notes: Notes, write: Shown, page: Shown, chosen: set[str]) -> Steps[Ending]:
+def _take_twice(notes: Notes, write: Shown, page: Shown, chosen: set[str]) -> Steps[Conclusion]:
     repeated = (yield from Reference(twice(write), 1)) if write.works else None
     if repeated is None or not doubled_work(write.usual, repeated.samples[0]):
-        return Ending.NEEDLESS
+        return NotApplicable()
     taken = chosen & (yield from _withdrawn(write, page))
 
     def judge(seen: Observation) -> Steps[Finding | None]:
@@ -56,7 +58,7 @@ def _take_twice(notes: Notes, write: Shown, page: Shown, chosen: set[str]) -> St
 
     if taken:  # unless that repeats, the page varies by itself
         yield Confirm(twice(write), judge, otherwise=())
-    return Ending.JUDGED
+    return Finished()
 
 
 def _withdrawn(write: Shown, page: Shown) -> Steps[set[str]]:

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import copy
-from collections.abc import Iterator, Sequence
+import itertools
+from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 from typing import NamedTuple
 
@@ -28,14 +29,16 @@ from polyarch.diagnosis.checks.writes.calls.pairs import (
     stock_of,
     twice,
 )
-from polyarch.diagnosis.checks.writes.kind import Ending, ExperimentKind, Inquiry
+from polyarch.diagnosis.checks.writes.kind import ExperimentKind, Inquiry
 from polyarch.diagnosis.checks.writes.notes import Notes
+from polyarch.diagnosis.engine.experiment import Conclusion, Finished, NotApplicable
 from polyarch.diagnosis.engine.scope import Scope
+from polyarch.diagnosis.engine.steps import Doubt
 from polyarch.diagnosis.findings.damage import damage_of
 from polyarch.diagnosis.findings.record import Finding
 from polyarch.diagnosis.lab.runner.learning import Request
 from polyarch.diagnosis.lab.runner.plans import Sent, plan_of
-from polyarch.diagnosis.lab.steps import Doubt, Note, Reference, Steps
+from polyarch.diagnosis.lab.steps import Reference, Steps
 from polyarch.diagnosis.lab.stores import counted
 from polyarch.diagnosis.oracle.aims import RACE, SQLITE, Call
 from polyarch.diagnosis.oracle.call_records import Calls, Gap, Unguarded
@@ -44,8 +47,8 @@ from polyarch.diagnosis.oracle.checkers.repeats import work_done_again
 from polyarch.diagnosis.oracle.checkers.timers import doubled_calls, unheld_timers
 from polyarch.diagnosis.oracle.usual.requests import Usual
 
-_QUICK_PAIRS, _CANDIDATES = 4, 10
-"""The pairs in which ``--quick`` holds a request, and those that it looks at to find them."""
+_QUICK_PAIRS, _CANDIDATES = 3, 10
+"""The pairs in which ``--quick`` holds a request besides its double click, and those that it looks at."""
 _READERS = 6
 """Pairs of reads in a quick run.  What requests share is mostly in code that all of them pass."""
 _SOON = 6
@@ -58,15 +61,32 @@ class _WithoutEdge(NamedTuple):
     request: str
 
 
-def inquiries(notes: Notes) -> Iterator[Inquiry]:
+def inquiries(notes: Notes, write: Request) -> Iterator[Inquiry]:
     """One for each pair."""
+    return _about(notes, pairs_of(write, notes.writes), _CANDIDATES)
+
+
+def about_pages(notes: Notes) -> Iterator[Inquiry]:
+    """One for each pair of readers."""
+    writes = {*notes.writes}
+    return _about(notes, pairs_of_readers([read for read in notes.readers if read not in writes]), _READERS)
+
+
+def _about(notes: Notes, candidates: Iterable[Pair], most: int) -> Iterator[Inquiry]:
     scope = notes.scope
-    groups = [(pairs_of(write, notes.writes), _CANDIDATES) for write in notes.writes]
-    groups.append((pairs_of_readers([read for read in notes.readers if read not in notes.writes]), _READERS))
-    for candidates, most in groups:
-        pairs = [pair for pair in candidates if _points(scope, pair)]
-        for pair in pairs[:most] if scope.quick else pairs:
-            yield Inquiry(pair.first, partial(_race, notes, pair))
+    pairs = (pair for pair in candidates if _points(scope, pair))
+    for number, pair in enumerate(itertools.islice(pairs, most if scope.quick else None)):
+        yield Inquiry(
+            pair.first,
+            partial(_race, notes, pair),
+            partner=pair.second.request if pair.second else None,
+            is_first=_is_a_double_click(pair),
+            is_extra=scope.has_extras and number >= most,
+        )
+
+
+def _is_a_double_click(pair: Pair) -> bool:
+    return pair.second == Sent(pair.first)
 
 
 def _points(scope: Scope, pair: Pair) -> list[Call]:
@@ -83,24 +103,25 @@ def _points(scope: Scope, pair: Pair) -> list[Call]:
     return [call for call in points if not scope.parts or {call.caller, call.callee} & {*scope.parts}]
 
 
-def _race(notes: Notes, pair: Pair) -> Steps[Ending]:
+def _race(notes: Notes, pair: Pair) -> Steps[Conclusion]:
     request, scope, (earlier, later) = pair.first, notes.scope, pair.in_order
-    tried = sum(other.first is request for other in notes.of(Pair))
+    tried = sum(other.first is request and not _is_a_double_click(other) for other in notes.of(Pair))
+    has_had_enough = tried >= _QUICK_PAIRS and not _is_a_double_click(pair)
     was_caught = is_caught(notes, pair)
-    if (was_caught and not request.usual.is_rewound) or (scope.quick and tried >= _QUICK_PAIRS):
-        return Ending.NEEDLESS
+    if (was_caught and not request.usual.is_rewound) or (scope.quick and has_had_enough):
+        return NotApplicable()
     if not request.works:
         yield Doubt(undecided(notes, pair, "its visit no longer works"))
-        return Ending.JUDGED
+        return Finished()
     sooner = None
     if request.usual.is_rewound and earlier is not later and not (sooner := (yield from _sooner(pair))):
-        return Ending.NEEDLESS
+        return NotApplicable()
     if not was_caught:  # a second look must not displace another pair
-        yield Note(pair)
+        notes.add(pair)
     if (yield from overlap(notes, pair, _points(scope, pair))):
-        return Ending.JUDGED
+        return Finished()
     further = None
-    if pair.second == Sent(request) and (repeats := (yield from _edge(request))):
+    if _is_a_double_click(pair) and (repeats := (yield from _edge(notes, request))):
         further = pair._replace(repeats=repeats)
     elif sooner and not later.samples[0].answers[0].accepted and later.name != earlier.name:
         accepted = copy.copy(later)
@@ -109,16 +130,16 @@ def _race(notes: Notes, pair: Pair) -> Steps[Ending]:
     if further:
         yield from overlap(notes, further, _points(scope, further))
     elif pair.second and request.usual.is_rewound:
-        yield from _note_if_unguarded(pair)
-    return Ending.JUDGED
+        yield from _note_if_unguarded(notes, pair)
+    return Finished()
 
 
-def _note_if_unguarded(pair: Pair) -> Steps[None]:
+def _note_if_unguarded(notes: Notes, pair: Pair) -> Steps[None]:
     """A race also ends when its check is deleted."""
     runs = [order.samples[0] for order in (yield from serial_orders(pair, 1))]
     if runs and all(answer.accepted for seen in runs for answer in seen.answers):
         again = work_done_again(pair.first.usual, runs[0]) if runs[0].is_double_click else []
-        yield Note(Unguarded(pair.first.name, pair.sent[-1].request.name, damage_of(again)))
+        notes.add(Unguarded(pair.first.name, pair.sent[-1].request.name, damage_of(again)))
 
 
 def _sooner(pair: Pair) -> Steps[Usual | None]:
@@ -129,7 +150,7 @@ def _sooner(pair: Pair) -> Steps[Usual | None]:
     return usual if works else None
 
 
-def _edge(request: Request) -> Steps[int]:
+def _edge(notes: Notes, request: Request) -> Steps[int]:
     """The repetitions after which exactly one more succeeds; 0 if there are none."""
     usual, stock = request.usual, stock_of(request)
     repeated = yield from Reference(twice(request), 1)
@@ -148,7 +169,7 @@ def _edge(request: Request) -> Steps[int]:
         if False in accepted[2:] and all(accepted[:2]):
             return accepted.index(False) - 1
     if stock is None:
-        yield Note(_WithoutEdge(request.name))
+        notes.add(_WithoutEdge(request.name))
     else:
         why = f"No edge was reached: {request.name} lowers a number, but was not raced for the last item."
         yield Doubt([Gap(request.name, (RACE,), f"{why} Let its visit create a small stock of its own.")])
@@ -216,6 +237,7 @@ KIND = ExperimentKind(
     way=RACE,
     rank=4,
     is_essential=True,
+    about_pages=about_pages,
     findings=findings,
     coverage=coverage,
 )

@@ -9,12 +9,13 @@ from msgspec.structs import replace
 
 from polyarch.diagnosis.checks.writes.calls.between_services import refusable
 from polyarch.diagnosis.checks.writes.calls.results import Result
-from polyarch.diagnosis.checks.writes.kind import Ending, ExperimentKind, Inquiry
+from polyarch.diagnosis.checks.writes.kind import ExperimentKind, Inquiry
 from polyarch.diagnosis.checks.writes.notes import Notes
+from polyarch.diagnosis.engine.experiment import Conclusion, Finished, NotApplicable
 from polyarch.diagnosis.findings.request_names import route_of
 from polyarch.diagnosis.lab.runner.learning import Request
 from polyarch.diagnosis.lab.runner.plans import plan_of
-from polyarch.diagnosis.lab.steps import Note, Observe, Steps
+from polyarch.diagnosis.lab.steps import Observe, Steps
 from polyarch.diagnosis.oracle.aims import REFUSED, Aim, Call
 from polyarch.diagnosis.oracle.call_records import Calls, Refusal
 from polyarch.diagnosis.oracle.observation import Observation
@@ -23,7 +24,7 @@ _MOST = 24
 """Pairs of a page and a service in a quick run.  A caller that keeps trying makes each take seconds."""
 
 
-def inquiries(notes: Notes) -> Iterator[Inquiry]:
+def about_pages(notes: Notes) -> Iterator[Inquiry]:
     """One for each kind of page and each service that it calls, directly or not."""
     chosen: dict[tuple[str, str], tuple[Request, Call]] = {}
     for page in notes.readers:
@@ -32,15 +33,15 @@ def inquiries(notes: Notes) -> Iterator[Inquiry]:
                 if not notes.scope.parts or call.callee in notes.scope.parts:
                     chosen.setdefault((route_of(page.name), call.callee), (page, call))
     for page, call in [*chosen.values()][: _MOST if notes.scope.quick else None]:
-        yield Inquiry(page, partial(_refuse, page, call))
+        yield Inquiry(page, partial(_refuse, notes, page, call))
 
 
-def _refuse(page: Request, call: Call) -> Steps[Ending]:
+def _refuse(notes: Notes, page: Request, call: Call) -> Steps[Conclusion]:
     seen = yield from Observe(plan_of(page, [Aim(call, REFUSED)]))
     if not seen.is_valid:
-        return Ending.NEEDLESS
-    yield Note(_refusal(page, seen))
-    return Ending.JUDGED
+        return NotApplicable()
+    notes.add(_refusal(page, seen))
+    return Finished()
 
 
 def _refusal(request: Request, seen: Observation) -> Refusal:
@@ -70,7 +71,8 @@ KIND = ExperimentKind(
     name="refused reads",
     decides=(),
     is_wanted=lambda scope: REFUSED in scope.ways_at_calls and not scope.call and not scope.pair,
-    inquiries=inquiries,
+    inquiries=lambda notes, write: (),
+    about_pages=about_pages,
     way=REFUSED,
     coverage=coverage,
 )

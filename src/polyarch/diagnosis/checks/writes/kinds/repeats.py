@@ -15,17 +15,19 @@ from msgspec.structs import replace
 from polyarch.diagnosis.checks.writes.calls.findings import repeat_finding, repeat_warning
 from polyarch.diagnosis.checks.writes.calls.pairs import twice
 from polyarch.diagnosis.checks.writes.calls.stories import afterwards
-from polyarch.diagnosis.checks.writes.kind import Ending, ExperimentKind, Inquiry
+from polyarch.diagnosis.checks.writes.kind import ExperimentKind, Inquiry
 from polyarch.diagnosis.checks.writes.notes import Notes
+from polyarch.diagnosis.engine.experiment import Conclusion, Finished, NotApplicable
 from polyarch.diagnosis.engine.ledger import not_fully_tested
 from polyarch.diagnosis.engine.scope import Scope
+from polyarch.diagnosis.engine.steps import Confirm, Doubt
 from polyarch.diagnosis.findings.baseline import recognised_a_repeat
 from polyarch.diagnosis.findings.record import Finding
 from polyarch.diagnosis.findings.request_names import is_listed
 from polyarch.diagnosis.lab.journeys.sequels import nearby_pages
 from polyarch.diagnosis.lab.runner.learning import Request
 from polyarch.diagnosis.lab.runner.plans import plan_of
-from polyarch.diagnosis.lab.steps import Confirm, Doubt, Note, Observe, Reference, Steps
+from polyarch.diagnosis.lab.steps import Observe, Reference, Steps
 from polyarch.diagnosis.oracle import hints
 from polyarch.diagnosis.oracle.aims import LOST_REPLY
 from polyarch.diagnosis.oracle.call_records import Calls, Gap
@@ -50,27 +52,27 @@ class _DoneAgain(NamedTuple):
 def is_wanted(scope: Scope) -> bool:
     """A repeat may spoil a visit for good, so visits get one only beside lost replies, which cause them."""
     ways = scope.ways_at_calls
-    return (bool(ways) if scope.rewinds else LOST_REPLY in ways) and not scope.call and not scope.is_a_share
+    return (bool(ways) if scope.rewinds else LOST_REPLY in ways) and not scope.call
 
 
-def inquiries(notes: Notes) -> Iterator[Inquiry]:
-    """One for each write."""
-    return (Inquiry(write, partial(_send_twice, notes, write)) for write in notes.writes)
+def inquiries(notes: Notes, write: Request) -> Iterator[Inquiry]:
+    """There is one."""
+    yield Inquiry(write, partial(_send_twice, notes, write), is_first=True)
 
 
-def _send_twice(notes: Notes, write: Request) -> Steps[Ending]:
+def _send_twice(notes: Notes, write: Request) -> Steps[Conclusion]:
     def pages_if_doubled(seen: Observation) -> Sequence[Request]:
         return nearby_pages(write) if doubled_work(write.usual, seen) and not write.is_login else ()
 
     if not write.works:
         yield Doubt([not_fully_tested(write.name, _TWICE, "it stopped working before it was repeated")])
-        return Ending.JUDGED
+        return Finished()
     repeated = yield from Reference(twice(write), 1, pages_if_doubled)
     if repeated is None:
-        return Ending.NEEDLESS
+        return NotApplicable()
     first = repeated.samples[0]
     if work_done_again(write.usual, first):
-        yield Note(_DoneAgain(write.name))
+        notes.add(_DoneAgain(write.name))
     moved = amounts_moved_again(write.usual, first)
 
     def judge(seen: Observation) -> Steps[Finding | None]:
@@ -95,7 +97,7 @@ def _send_twice(notes: Notes, write: Request) -> Steps[Ending]:
         unrepeated = not_fully_tested(write.name, _TWICE, "its work was done twice, but not each time")
         is_serious = moved or (suspicion and suspicion.is_certain)
         yield Confirm(twice(write), judge, [unrepeated] if is_serious else [])
-    return Ending.JUDGED
+    return Finished()
 
 
 def _judged(notes: Notes, write: Request, repeated: Usual) -> HalfRepeat | None:

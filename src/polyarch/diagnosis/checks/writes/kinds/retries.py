@@ -9,12 +9,14 @@ from typing import NamedTuple
 from polyarch.diagnosis.checks.writes.calls.pairs import twice
 from polyarch.diagnosis.checks.writes.calls.results import Result
 from polyarch.diagnosis.checks.writes.calls.strikes import strike
-from polyarch.diagnosis.checks.writes.kind import Ending, ExperimentKind, Inquiry
+from polyarch.diagnosis.checks.writes.kind import ExperimentKind, Inquiry
 from polyarch.diagnosis.checks.writes.kinds import faults
 from polyarch.diagnosis.checks.writes.notes import Notes
+from polyarch.diagnosis.engine.experiment import Conclusion, Finished, NotApplicable
 from polyarch.diagnosis.engine.ledger import not_fully_tested
+from polyarch.diagnosis.engine.steps import Doubt
 from polyarch.diagnosis.lab.runner.learning import Request
-from polyarch.diagnosis.lab.steps import Doubt, Note, Reference, Steps
+from polyarch.diagnosis.lab.steps import Reference, Steps
 from polyarch.diagnosis.oracle.aims import HELD, LATE
 from polyarch.diagnosis.oracle.call_records import PROMISED, WRONG, Calls
 from polyarch.diagnosis.oracle.checkers.races import repeated_work
@@ -26,35 +28,43 @@ class _AlwaysAgain(NamedTuple):
     request: str
 
 
-def inquiries(notes: Notes) -> Iterator[Inquiry]:
-    """One for each write."""
-    return (
-        Inquiry(write, partial(_retry, notes, write)) for write in notes.writes if not write.usual.is_read
-    )
+class _Retried(NamedTuple):
+    """A fault that has had its turn."""
+
+    failure: Result
 
 
-def _retry(notes: Notes, request: Request) -> Steps[Ending]:
-    failures = _failures_with_leftovers(notes, request)
+def inquiries(notes: Notes, write: Request) -> Iterator[Inquiry]:
+    """There is one."""
+    if not write.usual.is_read:
+        yield Inquiry(write, partial(_retry, notes, write), sums_up=True)
+
+
+def _retry(notes: Notes, request: Request) -> Steps[Conclusion]:
+    earlier = {id(note.failure) for note in notes.of(_Retried)}
+    failures = [failure for failure in _failures_with_leftovers(notes, request) if id(failure) not in earlier]
+    for failure in failures:
+        notes.add(_Retried(failure))
     if not failures:
-        return Ending.NEEDLESS
+        return NotApplicable()
     if not request.works:
         yield Doubt([not_fully_tested(request.name, PROMISED, "it stopped working before its retry")])
-        return Ending.JUDGED
+        return Finished()
     # After a rewind, one sample can show that there is nothing to judge.
     for samples in (1, 2) if request.usual.is_rewound else (2,):
         repeated = yield from Reference(twice(request), samples)
         if repeated is None:
-            return Ending.NEEDLESS
+            return NotApplicable()
         anew = repeated_work(request.usual, repeated)
         kinds = (work.kind for work in request.usual.effect.patterns)
         if anew and all(kind in anew or kind.verb in ("set", "delete") for kind in kinds):
-            yield Note(_AlwaysAgain(request.name))
-            return Ending.NEEDLESS
+            notes.add(_AlwaysAgain(request.name))
+            return NotApplicable()
     for failure in failures:
         retried = yield from strike(notes, request, failure.aims, retry=anew)
         if retried.outcome in WRONG and failure.outcome not in WRONG:
             break
-    return Ending.JUDGED
+    return Finished()
 
 
 def _failures_with_leftovers(notes: Notes, request: Request) -> list[Result]:
@@ -74,7 +84,7 @@ def _failures_with_leftovers(notes: Notes, request: Request) -> list[Result]:
 
 def coverage(notes: Notes, calls: Calls) -> Calls:
     """Names the requests whose retries cannot be judged."""
-    names = ", ".join(note.request for note in notes.of(_AlwaysAgain))
+    names = ", ".join(dict.fromkeys(note.request for note in notes.of(_AlwaysAgain)))
     if not names:
         return calls
     return calls.with_limit(f"These do their work again whenever a user tries again: {names}.")

@@ -12,13 +12,16 @@ from polyarch.diagnosis.checks.writes.calls.findings import Cause, lost_edit, or
 from polyarch.diagnosis.checks.writes.calls.overlaps import undecided
 from polyarch.diagnosis.checks.writes.calls.pairs import Pair, standing_for
 from polyarch.diagnosis.checks.writes.calls.rows import changed_rows
-from polyarch.diagnosis.checks.writes.kind import Ending, ExperimentKind, Inquiry
+from polyarch.diagnosis.checks.writes.kind import ExperimentKind, Inquiry
 from polyarch.diagnosis.checks.writes.notes import Notes
+from polyarch.diagnosis.engine.experiment import Conclusion, Finished
+from polyarch.diagnosis.engine.steps import Confirm, Doubt
 from polyarch.diagnosis.findings.record import Finding
 from polyarch.diagnosis.findings.request_names import route_of
 from polyarch.diagnosis.lab.journeys.shown import Shown
+from polyarch.diagnosis.lab.runner.learning import Request
 from polyarch.diagnosis.lab.runner.plans import Sent
-from polyarch.diagnosis.lab.steps import Confirm, Doubt, Observe, Steps
+from polyarch.diagnosis.lab.steps import Observe, Steps
 from polyarch.diagnosis.oracle.aims import RACE, Call
 from polyarch.diagnosis.oracle.checkers.promises import is_event
 from polyarch.diagnosis.oracle.checkers.sequences import (
@@ -70,18 +73,31 @@ class _Occasion(NamedTuple):
     held: Call | None = None
 
 
-def inquiries(notes: Notes) -> Iterator[Inquiry]:
+class _Successions(NamedTuple):
+    """Those of the whole journey, by the write that stands for the first of each."""
+
+    by_write: dict[Request | None, dict[object, _Succession]]
+
+
+def inquiries(notes: Notes, write: Request) -> Iterator[Inquiry]:
     """One for each succession that can be swapped."""
-    writes = _writes(notes)
-    own: dict[Shown, dict[object, _Succession]] = {}
-    for succession in _successions(writes[0].journey.shown) if writes else ():
+    if not isinstance(write, Shown):
+        return
+    if not notes.of(_Successions):
+        notes.add(_by_write(write.journey.shown, _writes(notes)))
+    successions = notes.of(_Successions)[0].by_write.get(write, {})
+    possible = [(pair, occasion) for pair in successions.values() if (occasion := _occasion(*pair))]
+    for succession, occasion in possible[:_SWAPS]:
+        yield Inquiry(write, partial(_swap, notes, succession, occasion), partner=succession.second)
+
+
+def _by_write(journey: Sequence[Shown], writes: Sequence[Shown]) -> _Successions:
+    found = _Successions({})
+    for succession in _successions(journey):
         first, second, edit = succession
-        if isinstance(write := standing_for(first, writes), Shown):
-            own.setdefault(write, {})[route_of(second.name), edit.kind, str(edit.new)] = succession
-    for write, successions in own.items():
-        possible = [(pair, occasion) for pair in successions.values() if (occasion := _occasion(*pair))]
-        for succession, occasion in possible[:_SWAPS]:
-            yield Inquiry(write, partial(_swap, notes, succession, occasion))
+        own = found.by_write.setdefault(standing_for(first, writes), {})
+        own[route_of(second.name), edit.kind, str(edit.new)] = succession
+    return found
 
 
 def _writes(notes: Notes) -> list[Shown]:
@@ -132,7 +148,7 @@ def _source_of(write: Shown, value: str) -> Shown | None:
     return next((page for page in write.earlier_pages if shows(page.response.body, value)), None)
 
 
-def _swap(notes: Notes, succession: _Succession, occasion: _Occasion) -> Steps[Ending]:
+def _swap(notes: Notes, succession: _Succession, occasion: _Occasion) -> Steps[Conclusion]:
     first, second, edit = succession
     pair = Pair(first, Sent(second))
     swapped = pair.plan(pair.sent, occasion.held) if occasion.held else pair.plan(pair.sent[::-1])
@@ -153,7 +169,7 @@ def _swap(notes: Notes, succession: _Succession, occasion: _Occasion) -> Steps[E
         evidence = f"{occasion.premise}, both succeed, but {lost.clause}."
         order = [standing_for(step, _writes(notes)) for step in (second, first)]
         finding = order_finding(cause, evidence, order, lost, notes.scope.repeat)
-        if any((known.request, known.cause) == (finding.request, cause.name) for known in notes.confirmed):
+        if any((known.request, known.cause) == (finding.request, cause.name) for known in notes.of(Finding)):
             return None
         return replace(finding, rows=changed_rows(seen.changes, [lost]))
 
@@ -161,8 +177,10 @@ def _swap(notes: Notes, succession: _Succession, occasion: _Occasion) -> Steps[E
     if occasion.held and not seen.hit:
         yield Doubt(undecided(notes, pair, seen.gap or "a call could not be found again"))
     if is_dropped(edit, seen) and is_applied(edit, (yield from Observe(pair.plan(pair.sent), patience))):
-        yield Confirm(swapped, judge, (), patience, [pair.plan(pair.sent)])
-    return Ending.JUDGED
+        finding = yield from Confirm(swapped, judge, (), patience, [pair.plan(pair.sent)])
+        if finding:
+            notes.add(finding)
+    return Finished()
 
 
 KIND = ExperimentKind(

@@ -1,0 +1,85 @@
+"""The part of a record that all checks of a journey share: the system, and what the journey has missed."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+
+from msgspec.structs import replace
+
+from polyarch.core.redaction import redacted
+from polyarch.diagnosis.engine.scope import Scope
+from polyarch.diagnosis.findings.record import Diagnosis, Part
+from polyarch.diagnosis.findings.request_names import route_of
+from polyarch.diagnosis.lab.journey_lab import JourneyLab
+from polyarch.diagnosis.lab.subject import Subject
+from polyarch.experiment.load.generator import Load
+from polyarch.experiment.trial.trial import record_of
+from polyarch.own_systems.description import is_dashboard
+
+
+def record_of_the_journey(lab: JourneyLab, scope: Scope, in_the_table: Collection[str]) -> Diagnosis:
+    """A record without any experiment.  ``in_the_table``: the requests whose fate is told elsewhere."""
+    subject, question = lab.subject, lab.trial.question
+    subject.job.is_audited = False
+    run = record_of(lab.trial, Load(duration=0.0), [lab.visitor.users.result((), 1.0)], (None, None))
+    notes = [
+        f"line {note.line}: {note.text}" if note.line else note.text for note in subject.description.notes
+    ]
+    unreached = [] if scope.pair else _unreached(lab)
+    return Diagnosis(
+        system=question.called,
+        front=subject.system.front_service,
+        requests=(),
+        parts=tuple(_part(subject, name) for name in subject.parts),
+        run=replace(run, verdicts=(), duration_s=0.0),
+        remarks=(*lab.remarks, *lab.visitor.changes.remarks, *_about_unreached(unreached)),
+        notes=(*notes, *subject.sandbox.limits),
+        runtime=question.runtime,
+        logs=subject.sandbox.description.logs,
+        quick=scope.quick,
+        only_writes=True,
+        dropped=dict(_dropped(lab, {*map(route_of, in_the_table)})),
+        unreached=tuple(filter(scope.must_reach, unreached)),
+    )
+
+
+def _part(subject: Subject, name: str) -> Part:
+    service, started = subject.services[name], subject.programs[f"{name}-0"].started
+    return Part(
+        name=name,
+        what=service.what,
+        processes=service.replicas,
+        ports=started.ports,
+        start_s=round(started.seconds, 2),
+    )
+
+
+def _dropped(lab: JourneyLab, routes: Collection[str]) -> Iterator[tuple[str, str]]:
+    """The steps that have failed without any fault, and whose routes the table of writes lacks."""
+    for number, played in enumerate(lab.playing.steps, 1):
+        if played.problem and route_of(played.shown.name) not in routes:
+            yield played.shown.name, redacted(f"step {number} of the journey {played.problem}")
+    working = {step.name for step in lab.journey.shown if step.seen.answers[0].accepted}
+    for step in lab.journey.shown:
+        is_known = step.name in working or route_of(step.name) in routes
+        if step.response.status >= 500 and not step.is_read and not is_known:
+            yield step.name, f"it gets {step.response.status} even without a fault"
+
+
+def _unreached(lab: JourneyLab) -> list[str]:
+    """The user's programs that took no part in any step, such as a consumer that got no message."""
+    subject, services, shown = lab.subject, lab.visitor.services, lab.journey.shown
+    steps = *shown, *lab.runner.learner.requests
+    calls = [timed.call for step in steps for seen in step.samples for timed in seen.calls]
+    reached = {name for call in calls for name in (call.caller, call.callee)}
+    reached |= {services.get(f"{step.service}-0", "") for step in shown}
+    reached |= {name for step in shown for change in step.seen.changes for name in change.store.split("+")}
+    own = (name for name in subject.parts if not subject.services[name].what)
+    programs = (name for name in own if not is_dashboard(subject.services[name]))
+    return [name for name in programs if not {name, services[f"{name}-0"]} & reached]
+
+
+def _about_unreached(programs: Sequence[str]) -> Iterator[str]:
+    if programs:
+        verb, pronoun = ("are", "them") if programs[1:] else ("is", "it")
+        yield f"{', '.join(programs)} {verb} untested: no request or message reached {pronoun}"

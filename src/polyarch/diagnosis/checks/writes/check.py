@@ -1,0 +1,140 @@
+"""Turns the inquiries of all kinds into experiments, and collects what they have found on one copy."""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+
+from msgspec.structs import replace
+
+from polyarch.core.control import Experimenter
+from polyarch.diagnosis.checks.writes.calls.coverage import coverage
+from polyarch.diagnosis.checks.writes.calls.results import Result
+from polyarch.diagnosis.checks.writes.kind import ExperimentKind, Inquiry, all_kinds
+from polyarch.diagnosis.checks.writes.notes import Notes
+from polyarch.diagnosis.engine.experiment import Cell, Experiment
+from polyarch.diagnosis.engine.ledger import Ledger
+from polyarch.diagnosis.engine.scope import Scope
+from polyarch.diagnosis.findings.record import Finding
+from polyarch.diagnosis.lab.runner.lasting_faults import HOLD
+from polyarch.diagnosis.lab.runner.learning import Request
+from polyarch.diagnosis.lab.runner.perform import VisitRunner
+from polyarch.diagnosis.lab.subject import awaited
+from polyarch.diagnosis.oracle.call_records import Calls
+
+Asked = tuple[ExperimentKind, Inquiry]
+_FAULTS = 6
+"""Faults in each turn after the first.  A race takes as long, with its serial orders and its points."""
+
+
+class WriteCheck:
+    """The experiments on the requests of one runner."""
+
+    def __init__(self, runner: VisitRunner, scope: Scope, kinds: Sequence[ExperimentKind] = ()) -> None:
+        """``kinds``: by default, all that the scope wants."""
+        self.runner, self.scope = runner, scope
+        self.kinds = kinds or [kind for kind in all_kinds() if kind.is_wanted(scope)]
+        self.notes = Notes(
+            scope=scope,
+            services=runner.visitor.services,
+            stage=runner.origin.stage,
+            in_vain=runner.origin.recoverer.in_vain,
+        )
+        self.struck: set[str] = set()
+        """The requests for which faults are planned."""
+        self._keys: set[str] = set()
+        if scope.quick:
+            runner.origin.stage.faults.longest_delay = HOLD
+
+    # -- planning -----------------------------------------------------------------------------------------
+
+    def about(self, write: Request, kinds: Iterable[ExperimentKind]) -> Iterator[Asked]:
+        """The inquiries of some kinds about a write."""
+        return ((kind, inquiry) for kind in kinds for inquiry in kind.inquiries(self.notes, write))
+
+    def about_pages(self) -> list[Asked]:
+        """All inquiries about reads."""
+        return [(kind, inquiry) for kind in self.kinds for inquiry in kind.about_pages(self.notes)]
+
+    def experiments(self, asked: Iterable[Asked], lane: str) -> Iterator[Experiment]:
+        """Their ``turn`` is that within their request, followed by the rank of their kind.  A request gets
+        the first experiment of each kind before it gets a second."""
+        counts = Counter[tuple[str, str]]()
+        latest: dict[tuple[str, str], int] = {}
+        for kind, inquiry in asked:
+            name, aim = inquiry.request.name, inquiry.aim
+            series = name, kind.follows or kind.name
+            if not inquiry.sums_up:
+                latest[series] = math.ceil(counts[series] / (_FAULTS if aim else 1))
+                counts[series] += 1
+            key = f"{kind.name}, {lane}: {f'{aim.way} at {aim.call}' if aim else name}"
+            while key in self._keys:
+                key += "'"
+            self._keys.add(key)
+            if aim:
+                self.struck.add(name)
+            yield Experiment(
+                key=key,
+                run=inquiry.steps,
+                decides=tuple(Cell(name, column) for column in kind.decides),
+                kind=kind.name,
+                part=aim.part if aim else self.runner.visitor.subject.system.front_service,
+                fault=aim.way if aim else kind.way,
+                turn=(latest.get(series, 0), kind.rank),
+                series=" ".join(series) if inquiry.request.route.is_rewound else "",
+                is_extra=inquiry.is_extra,
+            )
+
+    # -- results ------------------------------------------------------------------------------------------
+
+    @property
+    def results(self) -> Sequence[Result]:
+        """Those of the faults at calls."""
+        return self.notes.of(Result)
+
+    @property
+    def undecided(self) -> list[str]:
+        """Why the run is no all-clear."""
+        stopped = dict.fromkeys(result.request.name for result in self.results if result.has_ended_its_visit)
+        reasons = [f"{name} stopped working, so some of its calls were not broken" for name in stopped]
+        calls = [str(call) for request in self.notes.writes for call in request.calls]
+        is_raced = self.scope.races and any(map(self.scope.is_the_call, calls))
+        if self.scope.call and not self.struck and not is_raced:
+            known = ", ".join(map(repr, calls)) or "unknown"
+            reasons.append(f"no chosen fault applies to {self.scope.call!r}; the calls are {known}")
+        return reasons
+
+    def findings(self, ledger: Ledger) -> list[Finding]:
+        """Those that this copy has confirmed."""
+        self.review()
+        own = [entry for entry in ledger if entry.key in self._keys and entry.copy == ledger.copy]
+        found: list[Finding] = []
+        for kind in self.kinds:
+            confirmed = [finding for entry in own if entry.kind == kind.name for finding in entry.findings]
+            found += kind.findings(self.notes, confirmed)
+        return found
+
+    def review(self) -> None:
+        """Withdraw the findings whose missing work has arrived since."""
+        runner, changes = self.runner, self.runner.visitor.changes
+        doubted = [result for result in self.results if result.outcome in ("lost", "partial")]
+
+        async def look(x: Experimenter) -> None:
+            await awaited(changes.read())
+            await awaited(changes.close())
+            for result in doubted:
+                later = (change for mark in result.seen.marks for change in changes.later.get(mark, ()))
+                result.seen = replace(result.seen, later=tuple(later))
+                if result.found == 0 and await runner.origin.is_found_late(x, result.seen):
+                    result.doubt = "its work went on much later"
+
+        if doubted and not runner.trial.stopped:
+            runner.guarded(look)
+
+    def covered(self) -> Calls:
+        """What this copy has tested, and what its results leave open.  The ledger adds to that."""
+        calls = coverage(self.runner, self.notes)
+        for kind in self.kinds:
+            calls = kind.coverage(self.notes, calls)
+        return calls.plus(Calls(not_made=tuple(kind.name for kind in all_kinds())))

@@ -1,0 +1,140 @@
+"""Shows a journey to the first copy of a system, and to further ones if they are likely to pay off."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import dataclasses
+import os
+from collections.abc import AsyncIterator, Callable, Iterator
+from typing import NamedTuple, cast
+
+import psutil
+
+from polyarch.diagnosis.engine.copies import LOOK, Share, shared
+from polyarch.diagnosis.engine.scope import Scope
+from polyarch.diagnosis.lab.journey_lab import JourneyLab, Source
+from polyarch.diagnosis.lab.journeys.mirror import Relayed, mirror, remember_secrets
+from polyarch.diagnosis.lab.journeys.shown import Shown
+from polyarch.diagnosis.lab.journeys.watching import Watcher
+from polyarch.diagnosis.lab.load.guessing import way_out
+from polyarch.experiment.trial.spec import Question
+from polyarch.experiment.workers.pool import can_fork, cores
+from polyarch.own_systems.invariants import invariants_in
+from polyarch.own_systems.system import OwnSystem
+
+_HEAVY = 6.0
+"""Seconds of processor time that the first copy and its users must take before another is started.  A system
+that needs less for its start, its setup and its journey is tested before another could help."""
+_MANY = 40
+"""Groups of experiments for which even a light system gets another copy."""
+_ROOM = 3
+"""So many times the memory of the first copy must be free, since all will grow."""
+_USUAL = 4
+"""The most copies unless the user asks for more.  Each repeats the whole journey and its controls."""
+
+Examine = Callable[[Question, Source, Share], None]
+
+
+class _Started(NamedTuple):
+    """The first copy runs, and cannot reach anything that another could reach too."""
+
+    logs: str
+    mostly_waits: bool
+    """Whether its experiments wait for workers and timeouts, so that even a light system is worth a copy."""
+
+
+@contextlib.contextmanager
+def copies_for(question: Question, source: Source, scope: Scope, examine: Examine) -> Iterator[Share]:
+    """The share of the first copy.  Further ones call ``examine``.  Only the first breach of an invariant
+    counts, so a system that has some keeps all experiments in order."""
+    system = cast("OwnSystem", question.architecture)
+    is_possible = can_fork() and question.runtime != "cluster" and bool(source.people or source.journey)
+    is_apart = not (system.description.outside or invariants_in(system.description))
+    is_divisible = not (scope.call or scope.pair)
+    copies = (scope.copies or min(cores(), _USUAL)) if is_possible and is_apart and is_divisible else 1
+
+    def work(share: Share) -> None:
+        started: _Started = share.awaited("started")
+        if not scope.copies and not _is_needed(share, started):
+            return
+        share.join()
+        own = system.with_values(logs=f"{started.logs}/copy-{share.number + 1}")
+
+        async def people(watcher: Watcher) -> None:
+            try:
+                await mirror(watcher, _steps(share))
+            finally:
+                remember_secrets(watcher)
+
+        examine(
+            dataclasses.replace(question, architecture=own, progress=lambda *_: None),
+            dataclasses.replace(source, people=people if source.people else None, lifts_the_seal=False),
+            share,
+        )
+
+    with shared(copies, work, fixed=bool(scope.copies)) as share:
+        yield share
+
+
+def lead(lab: JourneyLab, share: Share, *, mostly_waits: bool = False) -> None:
+    """Before the journey: let the further copies follow the first.  Copies must not meet, so a system that
+    reaches anything outside its run stays alone."""
+    subject = lab.subject
+    if share.number:
+        return
+    if way_out(subject.sandbox):
+        share.stay_alone()
+        return
+    own = [name for name in subject.parts if not subject.services[name].what]
+    share.say("started", _Started(subject.sandbox.description.logs, mostly_waits or len(own) > 1))
+
+    def relay(step: Shown) -> None:
+        share.say(
+            "step", Relayed(step.service, step.person, step.sent, step.response, step.began, step.renewed)
+        )
+
+    lab.watcher.after_relaying = relay
+    lab.after_the_journey = lambda: share.say("ended", lab.ended)
+
+
+def end_of_the_journey(lab: JourneyLab, share: Share) -> float:
+    """The monotonic time from which the time limit counts.  It is that of the first copy."""
+    return float(share.awaited("ended")) if share.number else lab.ended
+
+
+def _is_needed(share: Share, started: _Started) -> bool:
+    """Wait until that is known."""
+    while True:
+        seconds, memory = _used_by_the_first_copy()
+        offers = share.heard("offered")
+        is_heavy = seconds >= _HEAVY and not share.heard("ended")
+        if is_heavy or started.mostly_waits or (offers and len(offers[0]) >= _MANY):
+            return bool(psutil.virtual_memory().available > _ROOM * share.number * memory)
+        if offers:
+            return False
+        for _ in range(5):  # a look at all processes is not free
+            share.pause()
+
+
+def _used_by_the_first_copy() -> tuple[float, int]:
+    """The seconds of processor time, and the bytes of memory."""
+    seconds, memory = 0.0, 0
+    for process in psutil.Process(os.getppid()).children(recursive=True):
+        with contextlib.suppress(psutil.Error):
+            if process.pid != os.getpid():
+                seconds += sum(process.cpu_times()[:4])
+                memory += process.memory_info().rss
+    return seconds, memory
+
+
+async def _steps(share: Share) -> AsyncIterator[Relayed]:
+    """Those of the first copy's journey, as they come."""
+    while True:
+        has_ended, waiting = bool(share.heard("ended")), share.heard("step")
+        if waiting:
+            yield waiting.pop(0)
+        elif has_ended:
+            return
+        else:
+            await asyncio.sleep(LOOK)

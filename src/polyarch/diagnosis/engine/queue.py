@@ -1,0 +1,175 @@
+"""The one queue of experiments.  It decides which comes next, and on which copy of the system."""
+
+from __future__ import annotations
+
+import dataclasses
+import math
+import time
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Sequence
+from typing import TypeVar
+
+from polyarch.diagnosis.engine.copies import Share
+from polyarch.diagnosis.engine.driver import Driver
+from polyarch.diagnosis.engine.experiment import Experiment
+from polyarch.diagnosis.engine.ledger import ENDED_EARLY, Entry, Ledger
+from polyarch.diagnosis.findings.record import Finding
+from polyarch.diagnosis.lab.lab import Lab
+from polyarch.diagnosis.lab.steps import Steps
+from polyarch.diagnosis.lab.time_limit import TOO_LATE
+
+T = TypeVar("T")
+_SLICE = 60.0
+"""Seconds after which a series of experiments falls back by one phase.  One that waits out every timeout of a
+hanging mail server would otherwise keep the other writes from being tested."""
+
+
+@dataclasses.dataclass
+class _Job:
+    experiment: Experiment
+    entry: Entry
+    progress: Iterator[None] | None = None
+
+
+class Engine:
+    """The experiments of one run, as one copy of the system sees them."""
+
+    def __init__(self, share: Share | None = None, *, is_thorough: bool = False) -> None:
+        """``is_thorough``: whether the journey goes on after each confirmed finding."""
+        self.share, self.is_thorough = share or Share(), is_thorough
+        self.ledger = Ledger(copy=self.share.number)
+        self.deadline = math.inf
+        """The monotonic time from which on no experiment begins."""
+        self.announce: Callable[[Finding], None] = lambda _: None
+        """Is told of each finding when it is confirmed, in whichever copy."""
+        self.may_take: Callable[[Experiment], bool] = lambda _: True
+        """Whether this copy is fit for an experiment that another could make as well."""
+        self.after: Callable[[Experiment], None] = lambda _: None
+        self._waiting: dict[str, _Job] = {}
+        self._passed_over: dict[str, _Job] = {}
+        """Those that this copy leaves to the others."""
+        self._spent = defaultdict[str, float](float)
+        """The seconds of each series."""
+        self._announced = 0
+
+    def plan(self, experiments: Sequence[Experiment]) -> None:
+        """Enter the first experiments.  Further copies take only the groups that the first copy has too."""
+        offered = self.share.offered([experiment.group for experiment in experiments])
+        if self.share.number:
+            experiments = [experiment for experiment in experiments if experiment.group in offered]
+        self._schedule(experiments)
+
+    def run(self, lab: Lab) -> None:
+        """Make the planned experiments.  The first copy then makes those that the others have left."""
+        driver = self._driver(lab)
+        self._work_off(driver, is_alone=self.share.is_alone)
+        if self.share.is_alone or self.share.number:
+            return
+
+        def idle() -> None:
+            lab.wait("waiting for the other copies")
+            self._pass_on_findings()
+
+        groups = {job.experiment.group for job in self._passed_over.values()}
+        self.share.wait(idle, unclaimed=() if driver.obstacle else groups)
+        self._take_over()
+        self._work_off(driver, is_alone=True)
+
+    def follow(self, lab: Lab, steps: Steps[T]) -> T:
+        """Perform steps that decide no cell, and return their result."""
+        return self._driver(lab).follow(steps, Entry())
+
+    def interrupt(self) -> None:
+        """Pass Ctrl-C on, and enter what the other copies have so far."""
+        self.share.interrupt()
+        self._take_over()
+
+    def contribute(self, result: object) -> None:
+        """In a further copy: hand the entries and the check's own result to the first.  That repeats a shared
+        experiment which has brought neither a conclusion nor a finding here."""
+        unfinished = (*self._waiting.values(), *self._passed_over.values())
+        shared = {job.entry.key for job in unfinished if job.experiment.group and not job.entry.findings}
+        self.share.contribute([entry for entry in self.ledger if entry.key not in shared], result)
+
+    @property
+    def untried(self) -> list[Experiment]:
+        """The planned experiments that no copy has begun."""
+        jobs = *self._passed_over.values(), *self._waiting.values()
+        return [job.experiment for job in jobs if not job.entry.has_begun]
+
+    def why_unfinished(self, *, is_interrupted: bool) -> str:
+        """The clause about the experiments that have not ended."""
+        if is_interrupted:
+            return "the run was interrupted"
+        return TOO_LATE if time.monotonic() >= self.deadline else ENDED_EARLY
+
+    def _driver(self, lab: Lab) -> Driver:
+        return Driver(
+            lab,
+            self.ledger,
+            deadline=self.deadline,
+            is_thorough=self.is_thorough,
+            announce=self.share.announce if self.share.number else self.announce,
+            schedule=self._schedule,
+        )
+
+    def _schedule(self, experiments: Sequence[Experiment]) -> None:
+        for experiment in experiments:
+            known = self.ledger.by_key.get(experiment.key)
+            if known is None or (known.conclusion is None and known.copy == self.ledger.copy):
+                self._passed_over.pop(experiment.key, None)
+                self._waiting[experiment.key] = _Job(experiment, self.ledger.open(experiment))
+
+    def _rank(self, job: _Job) -> tuple[int, tuple[int, ...]]:
+        experiment = job.experiment
+        return experiment.phase + int(self._spent[experiment.series] // _SLICE), experiment.turn
+
+    def _work_off(self, driver: Driver, *, is_alone: bool) -> None:
+        while self._waiting and not driver.obstacle:
+            job = min(self._waiting.values(), key=self._rank)
+            experiment = job.experiment
+            is_shared = bool(experiment.group) and not is_alone and job.progress is None
+            if is_shared and not (self.may_take(experiment) and self.share.takes(experiment.group)):
+                self._passed_over[experiment.key] = self._waiting.pop(experiment.key)
+            elif self._advance(driver, job):
+                self._conclude(job)
+                driver.lab.rest()
+                self.after(experiment)
+            self._pass_on_findings()
+
+    def _advance(self, driver: Driver, job: _Job) -> bool:
+        """Returns whether the experiment has ended, and has not merely given way."""
+        series, rank = job.experiment.series, self._rank(job)
+        job.progress = job.progress or driver.progress(job.experiment, job.entry)
+        has_ended = False
+        while not has_ended and self._rank(job) == rank:
+            began = time.monotonic()
+            has_ended = next(job.progress, True) is True
+            seconds = time.monotonic() - began
+            job.entry.seconds += seconds
+            if series:
+                self._spent[series] += seconds
+        return has_ended
+
+    def _conclude(self, job: _Job) -> None:
+        key = job.experiment.key
+        if self._waiting.get(key) is job:  # otherwise it has scheduled itself for later
+            del self._waiting[key]
+            if self.share.number and job.entry.conclusion is None:
+                self._passed_over[key] = job
+
+    def _pass_on_findings(self) -> None:
+        if not self.share.number:
+            new = self.share.findings()[self._announced :]
+            self._announced += len(new)
+            for finding in new:
+                self.announce(finding)
+
+    def _take_over(self) -> None:
+        self._pass_on_findings()
+        self._waiting = self._passed_over | self._waiting
+        self._passed_over = {}
+        for contribution in self.share.contributions:
+            for entry in contribution.entries:
+                self._waiting.pop(entry.key, None)
+                self.ledger.by_key[entry.key] = entry

@@ -1,0 +1,59 @@
+"""A copy of a system under a steady load, in which whole parts can be broken."""
+
+from __future__ import annotations
+
+import dataclasses
+from typing import Any
+
+from polyarch.diagnosis.lab.invariants import Invariants
+from polyarch.diagnosis.lab.lab import Lab
+from polyarch.diagnosis.lab.runner.plans import LoadPlan
+from polyarch.diagnosis.lab.steps import Step
+from polyarch.diagnosis.oracle.outages import Observed
+from polyarch.diagnosis.outages.runner.audits import Auditor
+from polyarch.diagnosis.outages.runner.perform import Runner
+
+
+@dataclasses.dataclass(frozen=True)
+class Break(Step[Observed]):
+    """Break a whole part under the load."""
+
+    is_new_work = False  # a finding that may be chance must be repeated
+    plan: LoadPlan
+
+
+@dataclasses.dataclass(frozen=True)
+class Audit(Step[None]):
+    """Look for the confirmed writes after an outage."""
+
+    is_new_work = False
+    seen: Observed | None
+    """None: no part is to blame for what is missing so far."""
+
+
+class LoadLab(Lab):
+    """Its single requests are new visits, since a load cannot be rewound."""
+
+    runner: Runner
+
+    def __init__(self, runner: Runner, invariants: Invariants, auditor: Auditor) -> None:
+        super().__init__(runner, invariants)
+        self.auditor = auditor
+
+    @property
+    def obstacle(self) -> str:
+        return "" if self.runner.load.usual else "no request works any more"
+
+    def _result_of(self, step: Step[Any]) -> object:
+        match step:
+            case Break(plan):
+                seen = self.runner.perform(plan).outage
+                self.auditor.check_machines()
+                return seen
+            case Audit(None):
+                self.auditor.blame_no_part()
+            case Audit(Observed() as seen):
+                self.auditor.look_for_work(seen)
+            case _:
+                return super()._result_of(step)
+        return None

@@ -1,0 +1,30 @@
+"""When a journey gets no further copy."""
+
+from unittest import mock
+
+import pytest
+
+from polyarch.diagnosis.engine import journey_copies
+from polyarch.diagnosis.engine.scope import Scope
+from polyarch.diagnosis.lab.journey_lab import Source
+
+
+@pytest.mark.parametrize(
+    ("outside", "invariants", "copies"), [((), (), 2), (("bank:443",), (), 1), ((), ("any",), 1)]
+)
+def test_real_hosts_and_invariants_keep_a_system_alone(monkeypatch, outside, invariants, copies):
+    monkeypatch.setattr(journey_copies, "invariants_in", lambda _: invariants)
+    monkeypatch.setattr(journey_copies, "can_fork", lambda: True)
+    monkeypatch.setattr(journey_copies, "shared", shared := mock.MagicMock())
+    question = mock.Mock(runtime="local")
+    question.architecture.description.outside = outside
+    with journey_copies.copies_for(question, Source(people=print), Scope(races=True, copies=2), print):
+        assert shared.call_args.args[0] == copies
+
+
+@pytest.mark.parametrize(("way_out", "is_shared"), [("", True), ("it runs without namespaces", False)])
+def test_a_sandbox_with_a_way_out_is_not_shared(monkeypatch, way_out, is_shared):
+    monkeypatch.setattr(journey_copies, "way_out", lambda _: way_out)
+    share = mock.Mock(number=0)
+    journey_copies.lead(mock.MagicMock(), share)
+    assert (share.say.called, share.stay_alone.called) == (is_shared, not is_shared)
