@@ -2,6 +2,7 @@
 
 import itertools
 import secrets
+from pathlib import Path
 
 import paper_moves
 import pytest
@@ -12,6 +13,7 @@ import polyarch as pa
 from polyarch.core import Request, Response
 from polyarch.diagnosis.checks.architectures.crossing import Crossed
 from polyarch.diagnosis.checks.architectures.http_caching import Reuse, reuse_of
+from polyarch.diagnosis.checks.architectures.move import all_moves
 from polyarch.diagnosis.findings.baseline_of_rows import beside, is_ruled_out
 from polyarch.diagnosis.findings.record import Diagnosis
 from polyarch.diagnosis.lab.instances import steps
@@ -318,3 +320,11 @@ def test_a_token_follows_its_object_in_a_list_of_another_order():
 
     found = substitutes(page(a="11111111", b="22222222"), page(b="44444444", a="33333333"))
     assert found == {"11111111": "33333333", "22222222": "44444444"}
+
+
+@pytest.mark.parametrize(("handle", "works"), [(notes, "yes"), (keeping("memory", "note"), "no")])
+def test_the_check_in_the_guide_to_the_architecture_works(monkeypatch, handle, works):
+    guide = Path(__file__).parents[2].joinpath("docs/ARCHITECTURE.md").read_text()
+    exec(guide.partition("## Adding a check")[2].split("```")[1].removeprefix("python"), names := {})
+    monkeypatch.setitem(all_moves(), "restarts", names["MOVE"])
+    assert PaperMoves(handle, "POST /note", "GET /note").verdict("restarts").record.works == works
