@@ -30,6 +30,7 @@ from polyarch.own_systems.logs import cause_in, complains
 from polyarch.own_systems.stacks.asking import Stack
 from polyarch.own_systems.stand_ins.records import is_about_the_seal
 from polyarch.own_systems.versions.merging import NEW, OLD
+from polyarch.own_systems.workload.cookies import name_and_value
 from polyarch.own_systems.workload.recording.substitutes import substitutes
 from polyarch.runtimes.component import ComponentError
 
@@ -192,12 +193,9 @@ class VersionStage(MoveStage):
 
 def _renamed_cookie(shown: Response, response: Response) -> dict[str, str]:
     """A browser sends back the cookie that it has got, whatever the other version calls it."""
-    before, after = (
-        {line.partition("=")[0]: line.partition(";")[0] for line in answer.cookies}
-        for answer in (shown, response)
-    )
-    gone = [cookie for name, cookie in before.items() if name not in after]
-    added = [cookie for name, cookie in after.items() if name not in before]
+    before, after = (dict(map(name_and_value, answer.cookies)) for answer in (shown, response))
+    gone = [f"{name}={value}" for name, value in before.items() if name not in after]
+    added = [f"{name}={value}" for name, value in after.items() if name not in before]
     return {gone[0]: added[0]} if len(gone) == len(added) == 1 else {}
 
 

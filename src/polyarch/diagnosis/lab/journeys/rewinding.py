@@ -26,6 +26,7 @@ from polyarch.diagnosis.lab.runner.recovery import KNOWN
 from polyarch.diagnosis.lab.subject import awaited
 from polyarch.diagnosis.lab.time_limit import TOO_LATE
 from polyarch.diagnosis.oracle.observation import Answer, Observation
+from polyarch.own_systems.workload.cookies import cookies_in, name_and_value
 from polyarch.own_systems.workload.recording.substitutes import substitutes, with_substitutes
 from polyarch.own_systems.workload.statuses import PATIENCE
 from polyarch.own_systems.workload.templates import TIMEOUT
@@ -330,5 +331,5 @@ class Rewound(Origin):
 
 def _jar(headers: Mapping[str, str], received: Sequence[str]) -> str:
     """The cookies of a request, after an answer has set these."""
-    pairs = [*headers.get("cookie", "").split(";"), *(line.partition(";")[0] for line in received)]
-    return "; ".join({pair.strip().partition("=")[0]: pair.strip() for pair in pairs if pair}.values())
+    jar = dict([*cookies_in(headers.get("cookie", "")), *map(name_and_value, received)])
+    return "; ".join(f"{name}={value}" for name, value in jar.items())
