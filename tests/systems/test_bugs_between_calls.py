@@ -38,7 +38,7 @@ def diagnosed(namespaces, tmp_path, monkeypatch):
 
     def run(sound):
         monkeypatch.setenv("SOUND", sound)
-        monkeypatch.setattr(faults, "aims", lambda notes: [one for one in every(notes) if is_aimed(one[1])])
+        monkeypatch.setattr(faults, "aims", lambda *asked: [aim for aim in every(*asked) if is_aimed(aim)])
         file = shutil.copytree(PROJECT, tmp_path / "calls") / "compose.yaml"
         ask = [f"POST /{bug}/{{unique}}" for bug in BUGS]
         return pa.run(
@@ -119,7 +119,7 @@ def test_a_quick_run_stops_a_request_between_two_writes_although_the_first_is_re
 def test_a_read_back_speaks_for_a_worker_only_if_it_needs_it(
     namespaces, tmp_path, monkeypatch, ask, key, unchecked
 ):
-    monkeypatch.setattr(faults, "aims", lambda notes: [])
+    monkeypatch.setattr(faults, "aims", lambda *_: [])
     folder = shutil.copytree(PROJECT, tmp_path / "calls")
     visit = [{"ask": f"POST /{ask}/{{unique}}", "read_back": f"GET /{key}/{{unique}}"}]
     (folder / "polyarch.yaml").write_text(json.dumps({"visits": {"buy": visit}}))

@@ -25,7 +25,7 @@ DURABLE = {**REDIS, "command": "redis-server --appendonly yes", "volumes": ["/da
 @pytest.fixture
 def only_whole_parts(monkeypatch):
     """These programs also lose or repeat work at single calls, which test_bugs_between_calls.py covers."""
-    monkeypatch.setattr("polyarch.diagnosis.checks.writes.kinds.faults.aims", lambda notes: [])
+    monkeypatch.setattr("polyarch.diagnosis.checks.writes.kinds.faults.aims", lambda *_: [])
 
 
 def program(command, **more):

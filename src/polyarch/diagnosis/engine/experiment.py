@@ -62,5 +62,7 @@ class Experiment:
     observations must begin by putting the stores back."""
     group: str = ""
     """If any copy of the system may take it: the name of the experiments that must run on the same one."""
+    uses_up_its_copy: bool = False
+    """Whether it leaves a state that cannot be put back, as a migration does."""
     is_extra: bool = False
     """Whether it goes beyond a plain ``break``, so that its cells can pass without it."""

@@ -44,22 +44,33 @@ class _Started(NamedTuple):
     """Whether its experiments wait for workers and timeouts, so that even a light system is worth a copy."""
 
 
+def number_of_copies(question: Question, scope: Scope) -> int:
+    """The most that may run.  Only the first breach of an invariant counts, so a system that has some keeps
+    all experiments in order."""
+    description = cast("OwnSystem", question.architecture).description
+    if not can_fork() or question.runtime == "cluster" or scope.call or scope.pair:
+        return 1
+    if description.outside or invariants_in(description):
+        return 1
+    return scope.copies or min(cores(), _USUAL)
+
+
+def for_a_further_copy(question: Question, logs: str, share: Share) -> Question:
+    """The same system, with a folder of its own below the ``logs`` of the first copy."""
+    system = cast("OwnSystem", question.architecture).with_values(logs=f"{logs}/copy-{share.number + 1}")
+    return dataclasses.replace(question, architecture=system, progress=lambda *_: None)
+
+
 @contextlib.contextmanager
 def copies_for(question: Question, source: Source, scope: Scope, examine: Examine) -> Iterator[Share]:
-    """The share of the first copy.  Further ones call ``examine``.  Only the first breach of an invariant
-    counts, so a system that has some keeps all experiments in order."""
-    system = cast("OwnSystem", question.architecture)
-    is_possible = can_fork() and question.runtime != "cluster" and bool(source.people or source.journey)
-    is_apart = not (system.description.outside or invariants_in(system.description))
-    is_divisible = not (scope.call or scope.pair)
-    copies = (scope.copies or min(cores(), _USUAL)) if is_possible and is_apart and is_divisible else 1
+    """The share of the first copy.  Further ones call ``examine``."""
+    copies = number_of_copies(question, scope) if source.people or source.journey else 1
 
     def work(share: Share) -> None:
         started: _Started = share.awaited("started")
         if not scope.copies and not _is_needed(share, started):
             return
         share.join()
-        own = system.with_values(logs=f"{started.logs}/copy-{share.number + 1}")
 
         async def people(watcher: Watcher) -> None:
             try:
@@ -68,7 +79,7 @@ def copies_for(question: Question, source: Source, scope: Scope, examine: Examin
                 remember_secrets(watcher)
 
         examine(
-            dataclasses.replace(question, architecture=own, progress=lambda *_: None),
+            for_a_further_copy(question, started.logs, share),
             dataclasses.replace(source, people=people if source.people else None, lifts_the_seal=False),
             share,
         )

@@ -19,9 +19,10 @@ from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.lab.time_limit import TOO_LATE
 
 T = TypeVar("T")
-_SLICE = 60.0
-"""Seconds after which a series of experiments falls back by one phase.  One that waits out every timeout of a
-hanging mail server would otherwise keep the other writes from being tested."""
+_SLICES = 30
+"""A series of experiments falls back by one phase whenever it has used one such part of the time limit.  One
+that waits out every timeout of a hanging mail server would otherwise keep other writes from being tested."""
+_SHORTEST_SLICE, _LONGEST_SLICE = 10.0, 60.0
 
 
 @dataclasses.dataclass
@@ -50,7 +51,9 @@ class Engine:
         """Those that this copy leaves to the others."""
         self._spent = defaultdict[str, float](float)
         """The seconds of each series."""
+        self._slice = _LONGEST_SLICE
         self._announced = 0
+        self._has_taken_over = False
 
     def plan(self, experiments: Sequence[Experiment]) -> None:
         """Enter the first experiments.  Further copies take only the groups that the first copy has too."""
@@ -60,10 +63,12 @@ class Engine:
         self._schedule(experiments)
 
     def run(self, lab: Lab) -> None:
-        """Make the planned experiments.  The first copy then makes those that the others have left."""
-        driver = self._driver(lab)
-        self._work_off(driver, is_alone=self.share.is_alone)
-        if self.share.is_alone or self.share.number:
+        """Make the planned experiments, as far as this lab can.  The first copy then makes those that the
+        others have left."""
+        driver, left = self._driver(lab), self.deadline - time.monotonic()
+        self._slice = min(max(left / _SLICES, _SHORTEST_SLICE), _LONGEST_SLICE)
+        is_used_up = self._work_off(driver)
+        if self._is_alone or self.share.number:
             return
 
         def idle() -> None:
@@ -73,7 +78,8 @@ class Engine:
         groups = {job.experiment.group for job in self._passed_over.values()}
         self.share.wait(idle, unclaimed=() if driver.obstacle else groups)
         self._take_over()
-        self._work_off(driver, is_alone=True)
+        if not is_used_up:
+            self._work_off(driver)
 
     def follow(self, lab: Lab, steps: Steps[T]) -> T:
         """Perform steps that decide no cell, and return their result."""
@@ -122,20 +128,28 @@ class Engine:
 
     def _rank(self, job: _Job) -> tuple[int, tuple[int, ...]]:
         experiment = job.experiment
-        return experiment.phase + int(self._spent[experiment.series] // _SLICE), experiment.turn
+        return experiment.phase + int(self._spent[experiment.series] // self._slice), experiment.turn
 
-    def _work_off(self, driver: Driver, *, is_alone: bool) -> None:
+    def _work_off(self, driver: Driver) -> bool:
+        """Returns whether an experiment has used up the copy."""
         while self._waiting and not driver.obstacle:
             job = min(self._waiting.values(), key=self._rank)
             experiment = job.experiment
-            is_shared = bool(experiment.group) and not is_alone and job.progress is None
+            is_shared = bool(experiment.group) and not self._is_alone and job.progress is None
             if is_shared and not (self.may_take(experiment) and self.share.takes(experiment.group)):
                 self._passed_over[experiment.key] = self._waiting.pop(experiment.key)
             elif self._advance(driver, job):
                 self._conclude(job)
                 driver.lab.rest()
                 self.after(experiment)
+                if experiment.uses_up_its_copy:
+                    return True
             self._pass_on_findings()
+        return False
+
+    @property
+    def _is_alone(self) -> bool:
+        return self.share.is_alone or self._has_taken_over
 
     def _advance(self, driver: Driver, job: _Job) -> bool:
         """Returns whether the experiment has ended, and has not merely given way."""
@@ -168,7 +182,7 @@ class Engine:
     def _take_over(self) -> None:
         self._pass_on_findings()
         self._waiting = self._passed_over | self._waiting
-        self._passed_over = {}
+        self._passed_over, self._has_taken_over = {}, True
         for contribution in self.share.contributions:
             for entry in contribution.entries:
                 self._waiting.pop(entry.key, None)

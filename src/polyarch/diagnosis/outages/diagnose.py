@@ -13,13 +13,14 @@ import functools
 import time
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Sequence
-from typing import NamedTuple, cast
+from typing import NamedTuple
 
 import msgspec
 
 from polyarch.diagnosis.checks.writes import visits
 from polyarch.diagnosis.engine.copies import MOST, Share, affordable, shared
 from polyarch.diagnosis.engine.experiment import Experiment
+from polyarch.diagnosis.engine.journey_copies import for_a_further_copy
 from polyarch.diagnosis.engine.queue import Engine
 from polyarch.diagnosis.engine.scope import Scope as Scope
 from polyarch.diagnosis.findings.of_outages import Findings
@@ -53,7 +54,6 @@ from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
 from polyarch.experiment.workers.pool import can_fork, cores
 from polyarch.own_systems.stand_ins.records import attempts_in
-from polyarch.own_systems.system import OwnSystem
 from polyarch.own_systems.workload.hindered import refuse_a_hindered_load
 from polyarch.runtimes.base import SessionError as SessionError
 
@@ -110,10 +110,7 @@ def _further_copy(question: Question, scope: Scope, began: float, share: Share) 
     if share.number >= start.copies:
         return
     share.join()
-    system = cast("OwnSystem", question.architecture).with_values(
-        logs=f"{start.logs}/copy-{share.number + 1}"
-    )
-    question = dataclasses.replace(question, architecture=system, rate=start.rate, progress=lambda *_: None)
+    question = dataclasses.replace(for_a_further_copy(question, start.logs, share), rate=start.rate)
     scope = dataclasses.replace(scope, seconds=scope.seconds - (time.monotonic() - began), races=False)
     with _examiner(question, scope, share) as examiner:
         examiner.control.requests.allow_writes(scope.baseline)

@@ -7,6 +7,7 @@ import copy
 import dataclasses
 import functools
 import os
+import threading
 import time
 from collections.abc import Iterator
 from typing import cast
@@ -25,7 +26,9 @@ from polyarch.diagnosis.checks.upgrades.installation import (
     old_setup,
 )
 from polyarch.diagnosis.checks.upgrades.references import Versions
+from polyarch.diagnosis.engine.copies import Share, shared
 from polyarch.diagnosis.engine.experiment import Experiment
+from polyarch.diagnosis.engine.journey_copies import for_a_further_copy, number_of_copies
 from polyarch.diagnosis.engine.queue import Engine
 from polyarch.diagnosis.engine.scope import Scope
 from polyarch.diagnosis.engine.steps import OBSTACLES
@@ -34,6 +37,7 @@ from polyarch.diagnosis.findings.lines_of_versions import Code
 from polyarch.diagnosis.findings.record import Diagnosis, Finding
 from polyarch.diagnosis.lab.instances.version_stage import VersionStage
 from polyarch.diagnosis.lab.journey_lab import JourneyLab, Source, fresh_copy
+from polyarch.diagnosis.lab.load.guessing import way_out
 from polyarch.diagnosis.lab.runner.changes import Inventory, Unreadable
 from polyarch.diagnosis.lab.runner.learning import IDLE
 from polyarch.diagnosis.lab.time_limit import TOO_LATE
@@ -71,6 +75,7 @@ class _Examination:
         self.question, self.scope, self.older = question, scope, older
         self.system = cast("OwnSystem", question.architecture)
         self.engine = Engine()
+        self._announced: set[tuple[str, str]] = set()
         self.gaps: list[str] = []
         """Those that all stages have."""
         self.remarks: list[str] = []
@@ -82,12 +87,13 @@ class _Examination:
 
     def record(self) -> Diagnosis:
         assert self.shown is not None
-        ledger, new = self.engine.ledger, self.known.new
+        ledger, new = stages.without_needless_work(self.engine.ledger), self.known.new
         rows = stages.rows_of(ledger, [*self.gaps, *(unjudged(new) if new.runs else ())], self.remarks)
         return replace(
             self.shown,
             since=self.older.label,
             moves=rows,
+            copies=1 + len(self.engine.share.contributions),
             compared=tuple(dict.fromkeys(step.name for step in new.compared if new.runs)),
             findings=stages.distinct_findings(ledger),
             calls=Calls(
@@ -101,27 +107,23 @@ class _Examination:
         try:
             with self._new_copy(source) as first:
                 old = self._learn_the_new(first)
-            if old is None:
-                return
-            with self._old_copy(first.lab, old) as second:
-                has_ended = self._make(order.with_the_rows(self.known), second)
-            if has_ended and not self.engine.ledger.findings_in(stages.MIGRATION):
-                with self._old_copy(first.lab, old) as third:
-                    self._make(order.without_the_rows(self.known, self.engine.ledger), third)
+            if old is not None:
+                self._upgrade(first.lab, old)
         except (*OBSTACLES, SessionError) as why:
             if self.shown is None:
                 raise
             self.gaps.append(self.older.in_words(" ".join(str(why).split())))
+        self._announce(source)
 
-    def _announce(self, source: Source, finding: Finding) -> None:
-        ledger = self.engine.ledger
-        causes = [other.cause for other in ledger.findings_in(finding.move)]
-        if causes.count(finding.cause) == 1 and finding in stages.distinct_findings(ledger):
-            source.announce(finding)
+    def _announce(self, source: Source, _: Finding | None = None) -> None:
+        """Tell of each cause once, as soon as it is certain to stand in the answer."""
+        for finding in stages.distinct_findings(stages.without_needless_work(self.engine.ledger)):
+            if (finding.move, finding.cause) not in self._announced:
+                self._announced.add((finding.move, finding.cause))
+                source.announce(finding)
 
-    def _make(self, experiment: Experiment, lab: JourneyLab) -> bool:
-        """Returns whether it has reached its end."""
-        self.engine.plan([experiment])
+    def _has_worked(self, experiment: Experiment, lab: JourneyLab) -> bool:
+        """Make the next experiment of the queue, which is this one."""
         try:
             self.engine.run(lab)
         finally:
@@ -129,7 +131,7 @@ class _Examination:
         entry = self.engine.ledger.by_key[experiment.key]
         if entry.conclusion is None:
             entry.obstacle = self.older.in_words(entry.obstacle or lab.obstacle or TOO_LATE)
-        return entry.conclusion is not None
+        return entry.conclusion is not None and not self.engine.ledger.findings_in(stages.MIGRATION)
 
     # -- the new version alone ----------------------------------------------------------------------------
 
@@ -159,7 +161,9 @@ class _Examination:
             return None
         old = self._old_installation(first, inventory)
         installation = installation_of(first.lab, self.older, builders, started, prepared)
-        return old if self._make(order.new_version_alone(self.known, installation), first.lab) else None
+        alone = order.new_version_alone(self.known, installation)
+        self.engine.plan([alone])
+        return old if self._has_worked(alone, first.lab) else None
 
     def _note_the_journey(self, first: MoveExamination, inventory: Inventory) -> None:
         """Leave the setup out of the journey, because each version runs its own."""
@@ -220,6 +224,38 @@ class _Examination:
             self.remarks.append(f"The change to {some(stores)} was not applied: stores keep their old setup.")
 
     # -- the upgrade --------------------------------------------------------------------------------------
+
+    def _upgrade(self, first: JourneyLab, old: OldInstallation) -> None:
+        """The copy of the new version has ended, so forks can take along what it has taught."""
+        engine, is_apart = self.engine, not way_out(first.subject.sandbox) and threading.active_count() == 1
+        copies = min(2, number_of_copies(self.question, self.scope)) if is_apart else 1
+        with_rows, without_rows = (
+            order.with_the_rows(self.known),
+            order.without_the_rows(self.known, engine.ledger),
+        )
+        with shared(copies, functools.partial(self._help, first, old), fixed=False) as engine.share:
+            engine.plan([with_rows, without_rows])
+            try:
+                with self._old_copy(first, old) as lab:
+                    has_worked = self._has_worked(with_rows, lab)
+            except KeyboardInterrupt:
+                engine.interrupt()
+                raise
+        if has_worked and engine.untried:
+            with self._old_copy(first, old) as lab:
+                self._has_worked(without_rows, lab)
+
+    def _help(self, first: JourneyLab, old: OldInstallation, share: Share) -> None:
+        """The work of the second copy."""
+        share.join()
+        self.question = for_a_further_copy(self.question, first.subject.sandbox.description.logs, share)
+        engine = Engine(share)
+        engine.deadline = self.engine.deadline
+        engine.plan([order.without_the_rows(self.known, engine.ledger)])
+        with self._old_copy(first, old) as lab:
+            with contextlib.suppress(KeyboardInterrupt):
+                engine.run(lab)
+            engine.contribute(None)
 
     @contextlib.contextmanager
     def _old_copy(self, first: JourneyLab, old: OldInstallation) -> Iterator[JourneyLab]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Callable
 from functools import partial
 
@@ -13,7 +14,9 @@ from polyarch.diagnosis.checks.upgrades.tasks import Installation
 from polyarch.diagnosis.engine.experiment import Cell, Conclusion, Experiment, Finished
 from polyarch.diagnosis.engine.ledger import Ledger
 from polyarch.diagnosis.engine.steps import Perform
+from polyarch.diagnosis.lab.instances.version_steps import Deploy
 from polyarch.diagnosis.lab.steps import Steps
+from polyarch.own_systems.versions.merging import OLD
 
 Part = Callable[[Versions], Steps[str | None]]
 """A part of a stage.  Only the last returns a summary."""
@@ -30,8 +33,9 @@ def with_the_rows(known: Versions) -> Experiment:
 
 
 def without_the_rows(known: Versions, ledger: Ledger) -> Experiment:
-    """On another such copy."""
-    return _for_all_stages("the old version", known, partial(_without_the_rows, known, ledger))
+    """On another such copy, which may run at the same time."""
+    experiment = _for_all_stages("the old version", known, partial(_without_the_rows, known, ledger))
+    return dataclasses.replace(experiment, group=experiment.key)
 
 
 def _with_the_rows(known: Versions) -> Steps[None]:
@@ -43,6 +47,9 @@ def _with_the_rows(known: Versions) -> Steps[None]:
 
 def _without_the_rows(known: Versions, ledger: Ledger) -> Steps[None]:
     """The old version comes first and last: once it has stopped, it may not start again."""
+    if ledger.copy:  # it lacks the references that the first copy has made
+        yield from alone.learn_the_old(known)
+        yield Deploy(known.start, known.processes(OLD), anew=known.processes(OLD))
     yield from alone.warm_up(known)
     if not (yield from rollout.migrate_the_installation(known)):
         return
@@ -58,7 +65,9 @@ def _for_all_stages(label: str, known: Versions, steps: Callable[[], Steps[None]
         yield from without_gaps(known.new, steps())
         return Finished()
 
-    return Experiment(key=label, run=run, decides=tuple(map(Cell, STAGES)), label=label)
+    return Experiment(
+        key=label, run=run, decides=tuple(map(Cell, STAGES)), label=label, uses_up_its_copy=True
+    )
 
 
 def _perform(stage: str, part: Part, known: Versions) -> Perform:

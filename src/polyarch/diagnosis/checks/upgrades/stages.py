@@ -44,3 +44,14 @@ def _row(stage: str, ledger: Ledger, gaps: Sequence[str]) -> Moved:
     if stage == BOTH_VERSIONS and ledger.findings_in(OLD_CODE):
         return Moved(name=stage, works="untried", because="the old version fails already")
     return row
+
+
+def without_needless_work(ledger: Ledger) -> Ledger:
+    """The entries that one copy alone would have made.  A further copy does not know what the first finds."""
+    own = [entry for entry in ledger if not entry.copy]
+    failed = {finding.move for entry in own for finding in entry.findings}
+    if MIGRATION in failed:
+        return Ledger(entry for entry in own if entry.has_begun)
+    if failed & {OLD_CODE, BOTH_VERSIONS}:
+        return Ledger(entry for entry in ledger if not entry.copy or entry.rows != [BOTH_VERSIONS])
+    return ledger

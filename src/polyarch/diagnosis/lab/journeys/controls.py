@@ -104,6 +104,7 @@ class Controls:
             await self._control(x, [write])
             if not self._is_incomplete(write):
                 return
+            earlier = [other for other in earlier if _may_have_done_work_of(other, write)]
         await self._control(x, [*earlier, write])
 
     def _leading_to(self, hints: Sequence[Shown]) -> list[Shown]:
@@ -271,6 +272,14 @@ def skipped_write(shown: Sequence[Observation], control: Observation) -> Call | 
 def _is_shortly_before(one: Shown, other: Shown) -> bool:
     """Whether its late work may have fallen to the other when they were shown."""
     return one.at <= other.at and other.began < one.began + one.seen.answers[0].seconds + IDLE
+
+
+def _may_have_done_work_of(earlier: Shown, write: Shown) -> bool:
+    """Whether any place that the write seems to change has also changed soon after the earlier one."""
+    end = earlier.began + earlier.seen.answers[0].seconds + _QUEUED + IDLE
+    soon = itertools.takewhile(lambda step: step.began < end, earlier.journey.shown[earlier.at :])
+    places = {place_of(change) for change in write.seen.changes}
+    return any(place_of(change) in places for step in soon for change in step.seen.changes)
 
 
 def _wrote_itself(write: Shown, place: Place, touched: Collection[Place]) -> bool:
