@@ -22,6 +22,7 @@ from polyarch.diagnosis.lab.runner.plans import Sent
 from polyarch.diagnosis.lab.runner.sqlite_calls import Holding
 from polyarch.diagnosis.lab.runner.sqlite_holds import SqliteHolds
 from polyarch.diagnosis.oracle.aims import RACE, SQLITE, Aim, Call
+from polyarch.diagnosis.oracle.checkers.loads import LoadChecker
 from polyarch.diagnosis.oracle.observation import Answer, Http, Observation, Recovery, Timed
 from polyarch.diagnosis.oracle.usual.facts import Place
 from polyarch.own_systems.feeds.feed import Change
@@ -265,3 +266,15 @@ def test_a_file_that_changed_beside_a_request_costs_no_restart_and_stays_open():
     system.test(has_controls=True)
     assert system.restarts == 0
     assert "only once" in reasons(system)
+
+
+@pytest.mark.parametrize(
+    ("ways", "is_open"), [(["crash", "power"], False), (["power"], True), (["pause", "crash"], True)]
+)
+def test_what_a_power_cut_loses_does_not_undo_the_totals_of_a_kill(ways, is_open):
+    first, last = (mock.Mock(gap="", outage=mock.Mock(way=way, loss=None)) for way in (ways[0], ways[-1]))
+    last.gap, last.outage.loss = "a store has lost data", "a key is gone"
+    checker = LoadChecker(None, [first, last][-len(ways) :])
+    checker.breaches = lambda _: []
+    usual = mock.Mock(**{"effect.patterns": []})
+    assert bool(checker.doubt(usual, range(len(ways)))) == is_open

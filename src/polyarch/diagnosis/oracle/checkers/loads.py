@@ -8,6 +8,7 @@ from polyarch.diagnosis.oracle.checkers.totals import Breach, Rates, Total, summ
 from polyarch.diagnosis.oracle.observation import Observation
 from polyarch.diagnosis.oracle.outages import Observed
 from polyarch.diagnosis.oracle.usual.requests import Usual
+from polyarch.diagnosis.oracle.ways import POWER
 
 
 def why_incomparable(outage: Observed) -> str:
@@ -73,8 +74,14 @@ class LoadChecker:
             and {*called, *outage.reaches.get(label, ())} & {f.part for f in outage.faults or [outage]}
         ]
 
+    def _has_lost_power_and_data(self, at: int) -> bool:
+        """That is a finding of its own, and takes nothing away from what the other faults have shown."""
+        outage = self.loads[at].outage
+        return outage is not None and outage.way == POWER and outage.loss is not None
+
     def doubt(self, usual: Usual, loads: Collection[int]) -> str:
         """Why wrong work of a request may have gone unnoticed in these loads; empty if it would show."""
+        loads = [at for at in loads if not self._has_lost_power_and_data(at)] or loads
         doubts = [self.loads[at].gap for at in loads]
         doubts += [one.evidence for at in loads for one in self.breaches(at) if one.kind == "unclear"]
         compared = (
