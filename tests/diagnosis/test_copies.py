@@ -28,7 +28,7 @@ def shared_run(copies, in_a_further_copy=lambda: (), more=()):
         yield Remark(str(share.number))
         if share.number:
             yield from in_a_further_copy()
-        while copies > 1 and len({number for _, number in share.heard("claim")}) < 2:
+        while copies > 1 and len({*share._owners().values()}) < 2:
             time.sleep(0.01)
         return Finished("it works")
 

@@ -11,7 +11,7 @@ from typing import NamedTuple, cast
 
 import psutil
 
-from polyarch.diagnosis.engine.copies import LOOK, Share, shared
+from polyarch.diagnosis.engine.copies import LOOK, Share, Topic, shared
 from polyarch.diagnosis.engine.scope import Scope
 from polyarch.diagnosis.lab.journey_lab import JourneyLab, Source
 from polyarch.diagnosis.lab.journeys.mirror import Relayed, mirror, remember_secrets
@@ -44,6 +44,11 @@ class _Started(NamedTuple):
     """Whether its experiments wait for workers and timeouts, so that even a light system is worth a copy."""
 
 
+_STARTED, _STEP = Topic("started", _Started), Topic("step", Relayed)
+_ENDED = Topic("ended", float)
+"""The monotonic time at which the journey has ended."""
+
+
 def number_of_copies(question: Question, scope: Scope) -> int:
     """The most that may run.  Only the first breach of an invariant counts, so a system that has some keeps
     all experiments in order."""
@@ -67,7 +72,7 @@ def copies_for(question: Question, source: Source, scope: Scope, examine: Examin
     copies = number_of_copies(question, scope) if source.people or source.journey else 1
 
     def work(share: Share) -> None:
-        started: _Started = share.awaited("started")
+        started = share.awaited(_STARTED)
         if not scope.copies and not _is_needed(share, started):
             return
         share.join()
@@ -98,31 +103,31 @@ def lead(lab: JourneyLab, share: Share, *, mostly_waits: bool = False) -> None:
         share.stay_alone()
         return
     own = [name for name in subject.parts if not subject.services[name].what]
-    share.say("started", _Started(subject.sandbox.description.logs, mostly_waits or len(own) > 1))
+    share.say(_STARTED, _Started(subject.sandbox.description.logs, mostly_waits or len(own) > 1))
 
     def relay(step: Shown) -> None:
         share.say(
-            "step", Relayed(step.service, step.person, step.sent, step.response, step.began, step.renewed)
+            _STEP, Relayed(step.service, step.person, step.sent, step.response, step.began, step.renewed)
         )
 
     lab.watcher.after_relaying = relay
-    lab.after_the_journey = lambda: share.say("ended", lab.ended)
+    lab.after_the_journey = lambda: share.say(_ENDED, lab.ended)
 
 
 def end_of_the_journey(lab: JourneyLab, share: Share) -> float:
     """The monotonic time from which the time limit counts.  It is that of the first copy."""
-    return float(share.awaited("ended")) if share.number else lab.ended
+    return share.awaited(_ENDED) if share.number else lab.ended
 
 
 def _is_needed(share: Share, started: _Started) -> bool:
     """Wait until that is known."""
     while True:
         seconds, memory = _used_by_the_first_copy()
-        offers = share.heard("offered")
-        is_heavy = seconds >= _HEAVY and not share.heard("ended")
-        if is_heavy or started.mostly_waits or (offers and len(offers[0]) >= _MANY):
+        offered = share.groups_on_offer
+        is_heavy = seconds >= _HEAVY and not share.heard(_ENDED)
+        if is_heavy or started.mostly_waits or (offered or 0) >= _MANY:
             return bool(psutil.virtual_memory().available > _ROOM * share.number * memory)
-        if offers:
+        if offered is not None:
             return False
         for _ in range(5):  # a look at all processes is not free
             share.pause()
@@ -142,7 +147,7 @@ def _used_by_the_first_copy() -> tuple[float, int]:
 async def _steps(share: Share) -> AsyncIterator[Relayed]:
     """Those of the first copy's journey, as they come."""
     while True:
-        has_ended, waiting = bool(share.heard("ended")), share.heard("step")
+        has_ended, waiting = bool(share.heard(_ENDED)), share.heard(_STEP)
         if waiting:
             yield waiting.pop(0)
         elif has_ended:

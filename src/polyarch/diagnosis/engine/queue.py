@@ -52,7 +52,6 @@ class Engine:
         self._spent = defaultdict[str, float](float)
         """The seconds of each series."""
         self._slice = _LONGEST_SLICE
-        self._announced = 0
         self._has_taken_over = False
 
     def plan(self, experiments: Sequence[Experiment]) -> None:
@@ -173,11 +172,8 @@ class Engine:
                 self._passed_over[key] = job
 
     def _pass_on_findings(self) -> None:
-        if not self.share.number:
-            new = self.share.findings()[self._announced :]
-            self._announced += len(new)
-            for finding in new:
-                self.announce(finding)
+        for finding in self.share.new_findings():
+            self.announce(finding)
 
     def _take_over(self) -> None:
         self._pass_on_findings()

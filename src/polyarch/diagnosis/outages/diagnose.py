@@ -18,7 +18,7 @@ from typing import NamedTuple
 import msgspec
 
 from polyarch.diagnosis.checks.writes import visits
-from polyarch.diagnosis.engine.copies import MOST, Share, affordable, shared
+from polyarch.diagnosis.engine.copies import MOST, Share, Topic, affordable, shared
 from polyarch.diagnosis.engine.experiment import Experiment
 from polyarch.diagnosis.engine.journey_copies import for_a_further_copy
 from polyarch.diagnosis.engine.queue import Engine
@@ -70,6 +70,9 @@ class _Start(NamedTuple):
     logs: str
 
 
+_START = Topic("start", _Start)
+
+
 def diagnose(
     question: Question,
     *,
@@ -106,7 +109,7 @@ def _examiner(question: Question, scope: Scope, share: Share) -> Iterator[Examin
 
 def _further_copy(question: Question, scope: Scope, began: float, share: Share) -> None:
     """A copy takes part only if the same requests work in it as in the first."""
-    start: _Start = share.awaited("start")
+    start = share.awaited(_START)
     if share.number >= start.copies:
         return
     share.join()
@@ -209,7 +212,7 @@ class Examiner(Auditor):
             starting, busy = time.monotonic() - self.trial.began, self.control.utilisation
             copies = min(copies, affordable(work, starting, busy, sum(self.calm.memory.values())))
         start = _Start(copies, self.users.rate, sorted(self.usual.durations), sandbox.description.logs)
-        self.share.say("start", start)
+        self.share.say(_START, start)
         if copies == 1:
             self.share.stay_alone()
 
@@ -248,7 +251,7 @@ class Examiner(Auditor):
         if not self.share.number:
             return not (self.cuts_power and experiment.group == KILLS)
         is_due = self._has_killed_the_stores and self.cuts_power and experiment.group != KILLS
-        if is_due and self.share.awaited("start").copies > 2:
+        if is_due and self.share.awaited(_START).copies > 2:
             return False
         return self.load.usual == self.load.system.durations
 

@@ -19,7 +19,7 @@ from polyarch.diagnosis.checks.architectures.local_state import Cause
 from polyarch.diagnosis.checks.architectures.move import Move, all_moves
 from polyarch.diagnosis.checks.architectures.unchanged import Unchanged
 from polyarch.diagnosis.checks.journey_record import record_of_the_journey
-from polyarch.diagnosis.engine.copies import Share
+from polyarch.diagnosis.engine.copies import Share, Topic
 from polyarch.diagnosis.engine.journey_copies import copies_for, end_of_the_journey, lead
 from polyarch.diagnosis.engine.queue import Engine
 from polyarch.diagnosis.engine.scope import Scope
@@ -45,6 +45,7 @@ from polyarch.own_systems.system import OwnSystem, as_started
 
 T = TypeVar("T")
 ALL = "all"
+_COMPARED = Topic("compared", dict[str, int])
 
 
 def _chosen(scope: Scope) -> list[Move]:
@@ -94,7 +95,10 @@ def examine_moves(question: Question, source: Source, scope: Scope) -> Diagnosis
 def _help(scope: Scope, question: Question, source: Source, share: Share) -> None:
     """The work of a further copy.  It takes part only if it repeats all steps that the first copy does."""
     with shown_copy(question, source, scope, share) as examination:
-        if not examination.learn() or not share.awaited("compared") <= examination.compared:
+        if not examination.learn():
+            return
+        wanted = share.awaited(_COMPARED)
+        if not Counter(wanted) <= examination.compared:
             return
         with contextlib.suppress(KeyboardInterrupt):
             examination.try_each()
@@ -213,7 +217,7 @@ class MoveExamination:
         for step in known.steps:
             step.learn([sample.seen for sample in known.samples(step)])
         if not self.engine.share.number:
-            self.engine.share.say("compared", self.compared)
+            self.engine.share.say(_COMPARED, self.compared)
         return True
 
     @property

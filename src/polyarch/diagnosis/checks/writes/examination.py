@@ -14,7 +14,7 @@ from polyarch.diagnosis.checks.writes import visits
 from polyarch.diagnosis.checks.writes.breadth_first import BreadthFirst
 from polyarch.diagnosis.checks.writes.check import WriteCheck
 from polyarch.diagnosis.checks.writes.results import Results
-from polyarch.diagnosis.engine.copies import Share
+from polyarch.diagnosis.engine.copies import Share, Topic
 from polyarch.diagnosis.engine.experiment import Experiment
 from polyarch.diagnosis.engine.journey_copies import copies_for, end_of_the_journey, lead
 from polyarch.diagnosis.engine.queue import Engine
@@ -32,6 +32,9 @@ from polyarch.diagnosis.lab.time_limit import GRACE
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.trial.spec import Question
 from polyarch.own_systems.workload.visits import Script
+
+_CONDUCT = Topic("conduct", dict[str, set[str]])
+"""What each write has done in the first copy."""
 
 
 def examine_writes(question: Question, source: Source, scope: Scope) -> Diagnosis:
@@ -107,9 +110,9 @@ class WriteExamination:
         """A further copy takes only the writes that have done there all that they did in the first."""
         own = {write.name: _conduct(write) for write in self.rewound if write.works}
         if not self.share.number:
-            self.share.say("conduct", own)
+            self.share.say(_CONDUCT, own)
             return
-        theirs: dict[str, set[str]] = self.share.awaited("conduct")
+        theirs = self.share.awaited(_CONDUCT)
         others = {write.name for write in self.rewound}
         others -= {name for name, conduct in theirs.items() if name in own and conduct <= own[name]}
 
