@@ -1,12 +1,15 @@
 """When a journey gets no further copy."""
 
+import asyncio
 from unittest import mock
 
 import pytest
 
 from polyarch.diagnosis.engine import journey_copies
+from polyarch.diagnosis.engine.copies import Share
 from polyarch.diagnosis.engine.scope import Scope
 from polyarch.diagnosis.lab.journey_lab import Source
+from polyarch.diagnosis.lab.journeys.watching import Watcher
 
 
 @pytest.mark.parametrize(
@@ -28,3 +31,15 @@ def test_a_sandbox_with_a_way_out_is_not_shared(monkeypatch, way_out, is_shared)
     share = mock.Mock(number=0)
     journey_copies.lead(mock.MagicMock(), share)
     assert (share.say.called, share.stay_alone.called) == (is_shared, not is_shared)
+
+
+@pytest.mark.parametrize(("was_bypassed", "offered"), [(False, {"POST /pay"}), (True, set())])
+def test_tests_that_write_past_the_application_keep_all_in_the_first_copy(monkeypatch, was_bypassed, offered):
+    monkeypatch.setattr(journey_copies, "way_out", lambda _: "")
+    lab, share = mock.MagicMock(), Share()
+    lab.watcher = watcher = Watcher(mock.MagicMock(), None)
+    journey_copies.lead(lab, share)
+    if was_bypassed:
+        asyncio.run(watcher.between_steps())
+    lab.after_the_journey()
+    assert share.offered(["POST /pay"]) == offered

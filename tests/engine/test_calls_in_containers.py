@@ -38,7 +38,8 @@ def test_transactions_of_sqlite_are_held_failed_and_followed_by_a_kill(tmp_path,
     monkeypatch.setenv("JOURNAL", "delete")
     folder = shutil.copytree(ROOT / "tests/systems/projects/sqlite", tmp_path / "sqlite")
     tests = f"python3 {folder}/use.py careless"
-    found = pa.break_(folder, on="docker", tests=tests, fault_kinds=["partition", "crash", "race"])
+    found = pa.break_(folder, on="docker", tests=tests, fault_kinds=["partition", "crash", "race"], workers=2)
+    assert found.copies == 2
     assert {one.kind for one in found.findings} == {"race", "partial"}
     assert all(one.locations for one in found.findings), found.text()
     calls = found.calls.requests[0].calls[1:]

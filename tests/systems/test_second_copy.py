@@ -111,3 +111,8 @@ def test_a_system_that_reaches_outside_gets_no_second_copy():
     found = pa.break_(**TESTS)
     assert_complete(found, copies=1)
     assert not Path(found.logs, "copy-2").exists()
+
+
+def test_two_copies_share_the_architectures():
+    found = pa.break_(**TESTS, as_="cdn,replicas")
+    assert (found.copies, [row.works for row in found.moves]) == (2, ["yes", "untried"]), found.text()

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 import polyarch as pa
+from polyarch.experiment.workers.pool import cores
 from upgrades import JOURNEY, SAFE, changed_project, check_a_dropped_column, commit, upgrade, verdicts
 
 pytestmark = [pytest.mark.systems, pytest.mark.usefixtures("namespaces")]
@@ -27,6 +28,7 @@ def test_the_safe_twins_can_be_rolled_out(tmp_path, with_a_queue):
         "Left out, because only the new version has them: GET /cities.",
     )
     assert found.sentences[0].startswith("As far as this journey shows, the change can be rolled out (")
+    assert found.copies == min(2, cores())
 
 
 @pytest.mark.further

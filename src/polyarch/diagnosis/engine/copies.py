@@ -79,6 +79,8 @@ class Share:
         self.forks = dict(enumerate(forks, 1))
         """In the first copy, those that have not ended, by their numbers."""
         self.is_alone = file < 0
+        self.keeps_all = False
+        """Whether the first copy offers no experiment to the others."""
         self.contributions: list[Contribution] = []
         self.failures: list[str] = []
         self._offset = 0
@@ -152,7 +154,7 @@ class Share:
             self.say(_READY, self.number)
             offered = self.awaited(_OFFERED)
         else:
-            offered = {*groups} - {""}
+            offered = set() if self.keeps_all else {*groups} - {""}
             self.say(_OFFERED, offered)
         return offered
 

@@ -110,8 +110,11 @@ def lead(lab: JourneyLab, share: Share, *, mostly_waits: bool = False) -> None:
             _STEP, Relayed(step.service, step.person, step.sent, step.response, step.began, step.renewed)
         )
 
-    lab.watcher.after_relaying = relay
-    lab.after_the_journey = lambda: share.say(_ENDED, lab.ended)
+    def end() -> None:
+        share.keeps_all = lab.watcher.was_bypassed  # the others lack that data
+        share.say(_ENDED, lab.ended)
+
+    lab.watcher.after_relaying, lab.after_the_journey = relay, end
 
 
 def end_of_the_journey(lab: JourneyLab, share: Share) -> float:

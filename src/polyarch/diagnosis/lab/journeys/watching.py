@@ -65,6 +65,8 @@ class Watcher:
         """Whether those that come after a write are steps too, since they may be uploads."""
         self.unwatched = 0
         """The number of requests beyond the limit."""
+        self.was_bypassed = False
+        """Whether somebody has written to a store directly, which no step repeats."""
         self.after_relaying: Callable[[Shown], None] = lambda _: None
         self._turn = asyncio.Lock()
         self._latest: Shown | None = None
@@ -88,6 +90,7 @@ class Watcher:
 
     async def between_steps(self) -> None:
         """End the latest step, because somebody is about to write past the application."""
+        self.was_bypassed = True
         async with self._turn:
             if self._latest is not None:
                 await self.finish()
