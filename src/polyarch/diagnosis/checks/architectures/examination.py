@@ -159,13 +159,15 @@ class MoveExamination:
         # An installer may go on after its answer, while the browser waits for the first form.
         settled = [step for step in journey[installed:] if not (installed and step.is_read)]
         # The journey can hide late work: in SQLite, or within the next request.  Instances depend on it.
-        is_lively = instances.doubled or lab.hints or lab.workers or context.idle or context.background
+        seems_prompt = not (lab.hints or lab.workers or context.idle or context.background)
+        is_lively = instances.doubled or not seems_prompt
         self.known = Unchanged(
             context=context,
             start=next((step.before for step in settled), end),
             end=end,
             steps=[step for step in journey[installed:] if step.response.status and not step.is_unsafe],
             wait=max([IDLE, *(pause + QUIET for *_, pause in context.pauses)]) if is_lively else 0.0,
+            seems_prompt=seems_prompt,
             programs=instances.doubled,
             servers=[name for name in instances.doubled if name not in lab.workers],
             mounts=wait(self._mounts),

@@ -61,6 +61,8 @@ class Unchanged:
     """The undisturbed ones.  Each began with a restart."""
     wait: float = 0.0
     """Seconds within which work follows an answer; 0 if none is awaited."""
+    seems_prompt: bool = False
+    """Whether the journey has shown no sign of such work."""
     programs: Sequence[str] = ()
     """The services that have a second instance."""
     servers: Sequence[str] = ()
