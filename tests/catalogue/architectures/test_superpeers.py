@@ -67,6 +67,24 @@ def test_the_most_capable_lead_and_the_next_one_replaces_a_dead_one_until_it_is_
     ]
 
 
+def test_a_former_superpeer_that_still_has_registrations_is_not_the_leader() -> None:
+    architecture, session = started(nodes=8, clusters=1)
+    best, heir = sorted(architecture.peers, key=capable)[:2]
+
+    async def experiment(x: Experimenter) -> set[str | None]:
+        await x.control.crash(best)
+        await x.sleep(5)
+        await x.control.restart(best)
+        named = set()
+        for _ in range(100):
+            await x.sleep(0.05)
+            if (await architecture.states(x))[heir].superpeers == (best,):
+                named.add(await x.control.leader())
+        return named
+
+    assert session.perform(experiment) == {best}
+
+
 def test_two_groups_that_a_partition_has_made_of_a_cluster_become_one_again() -> None:
     architecture, session = started(nodes=8, clusters=1)
     some, others = architecture.peers[:4], architecture.peers[4:]

@@ -358,8 +358,8 @@ class Superpeers(Architecture):
         system.clients(SuperpeersClient(addresses=self.peers, bits=BITS, rule="holders", copies=self.copies))
 
     def leader(self, nodes: Mapping[str, Any]) -> str | None:
-        """The superpeer with most leaves."""
-        leading = [address for address, node in nodes.items() if node.leaves]
+        """The superpeer with most leaves.  A former one keeps its registrations until they expire."""
+        leading = [address for address, node in nodes.items() if node.leaves and node.me in node.superpeers]
         return max(leading, key=lambda address: self.term(nodes[address]), default=None)
 
     def term(self, node: Any) -> int:
