@@ -50,6 +50,20 @@ def test_a_dropped_link_is_not_blamed_on_another_nodes_answer(tmp_path):
     assert all("on peer-3 failed" in text for text in drops)
 
 
+@pytest.mark.parametrize(
+    ("fault", "cause"),
+    [
+        ("pause:leader@0.5-2", "because no majority has answered it for three election timeouts"),
+        ("pause:leader@0.5-0.9", "because it has learnt of a newer term"),
+        ("crash:leader@0.5-2", "after its restart"),
+    ],
+)
+def test_a_leader_that_steps_down_says_why(tmp_path, fault, cause):
+    _, run = recorded(tmp_path, "raft", "kv", seed=1, duration=3.0, rate=5.0, faults=fault)
+    (line,) = (line.text for line in tell(run).happened if "becomes follower" in line.text)
+    assert line.endswith(f", {cause}")
+
+
 def test_changes_that_are_not_listed_are_counted(tmp_path):
     _, run = recorded(tmp_path, "cyclon", "broadcast", nodes=40, view_size=8, duration=5.0, rate=1.0)
     *listed, last = tell(run).happened

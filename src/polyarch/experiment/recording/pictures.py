@@ -14,6 +14,8 @@ _MOST_NODES = 10_000
 """Larger systems are recorded without pictures."""
 _NAMED = 3
 """The most nodes that a sentence lists by name."""
+_RESTARTED = Snapshot()
+"""The picture of a node that has restarted, until it declares one.  It is recognised by its identity."""
 
 
 class PictureLog:
@@ -44,7 +46,7 @@ class PictureLog:
     def note_restart(self, address: str) -> None:
         """Make a node's next picture begin from nothing, because a crash has erased its links."""
         if address in self._latest:
-            self._latest[address] = Snapshot()
+            self._latest[address] = _RESTARTED
 
     def _reason(self, address: str, before: Snapshot, after: Snapshot) -> Sent | None:
         """The failed call that explains why a link is gone.  A node that asks several others acts on the last
@@ -136,6 +138,8 @@ def sentence(address: str, before: Snapshot, after: Snapshot, cause: Sent | None
     if not clauses:
         return ""
     why = f"because {after.because}" if new_role and after.because else _cause(address, cause)
+    if not why and before is _RESTARTED:
+        why = "after its restart"
     text = f"{address} {' and '.join(clauses)}"
     return f"{text}, {why}" if why else text
 

@@ -18,7 +18,7 @@ from typing import Any, Literal
 from polyarch.catalogue.architectures.agreement.raft.invariants import Invariants
 from polyarch.catalogue.architectures.agreement.raft.membership import Membership
 from polyarch.catalogue.architectures.agreement.raft.safeguards import Safeguards
-from polyarch.catalogue.architectures.agreement.raft.server import CANDIDATE, LEADER, Status
+from polyarch.catalogue.architectures.agreement.raft.server import CANDIDATE, FOLLOWER, LEADER, Status
 from polyarch.catalogue.architectures.agreement.raft.snapshots import Snapshots
 from polyarch.catalogue.blocks.stores.replicas import LeaderClient, until_it_answers
 from polyarch.catalogue.blocks.stores.safeguards import Guarded
@@ -33,12 +33,13 @@ class Raft(Snapshots, Membership):
         terms = [entry.term for entry in self.log.entries[-16:]]
         voters = ", ".join(self.granted) + " and itself" if self.granted else "itself"
         reasons = {
+            FOLLOWER: self.why_follower,
             CANDIDATE: "its election timeout has passed without word from a leader",
             LEADER: f"it has the votes of {voters} in term {self.current_term}",
         }
         return Picture(
             role=self.role,
-            because=reasons.get(self.role, ""),
+            because=reasons[self.role],
             links={"leader": None if self.role == LEADER else self.leader},
             state={"term": self.current_term, "voted for": self.voted_for, "committed": self.commit_index},
             cells=Cells("log, by term", terms, self.log.last_index + 1 - len(terms), self.commit_index),

@@ -118,7 +118,7 @@ class Server(Replica):
         self.machine = StateMachine(self.sessions, deduplicate=self.safeguards.deduplicate)
         self.commit_index = self.last_applied = 0
         self.restore(self.log.snapshot)
-        self.role = FOLLOWER
+        self.role, self.why_follower = FOLLOWER, ""
         self.granted: list[str] = []  # the servers that voted for it in its last election
         self.leader: str | None = None
         # When it last heard from a leader: perhaps just before a crash, so a lease may still be valid.
@@ -159,10 +159,10 @@ class Server(Replica):
         if term > self.current_term:
             self.current_term, self.voted_for = term, None
             self.write_ballot()
-            self.step_down()
+            self.step_down("it has learnt of a newer term")
 
-    def step_down(self) -> None:
-        self.role, self.leader = FOLLOWER, None
+    def step_down(self, why: str) -> None:
+        self.role, self.leader, self.why_follower = FOLLOWER, None, why
         waiting, self.waiting = self.waiting, {}
         for answer in waiting.values():
             answer.fail(Timeout("the leader was deposed: the command may still be committed"))
@@ -177,7 +177,7 @@ class Server(Replica):
         elif term < self.current_term and self.safeguards.refuse_old_terms:
             return False
         if self.role != FOLLOWER:
-            self.step_down()
+            self.step_down("another server has won the election")
         self.leader, self.heard = leader, self.now
         self.restart_election_timer(self.heard)
         return True
@@ -397,7 +397,7 @@ class Server(Replica):
             return
         now = self.now
         if self.reached_by_majority([f.heard for f in self.voters], now) < now - 3 * self.election_timeout:
-            return self.step_down()
+            return self.step_down("no majority has answered it for three election timeouts")
         for follower in self.followers.values():
             self.spawn(self.send(follower, follower.next_index, ()))
         self.replicate()
@@ -494,7 +494,7 @@ class Server(Replica):
         if self.log.term(index) == self.current_term or not safe.commit_own_term:
             self.commit(index)
             if self.address not in self.log.members and self.log.members_since <= index:
-                self.step_down()  # its own removal is committed (thesis, section 4.2.2)
+                self.step_down("its own removal is committed")  # thesis, section 4.2.2
 
     # -- clients (section 8) -----------------------------------------------------------------------------
 
