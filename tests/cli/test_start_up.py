@@ -77,6 +77,7 @@ NOT_FOR_SIMULATIONS = (
     "polyarch.evidence.laws",
     "polyarch.own_systems.system",
     "polyarch.report.display",
+    "polyarch.experiment.recording.steering",
     "polyarch.checking.stores",
     "polyarch.catalogue.architectures.peer_to_peer",
     "polyarch.jobs.shop",

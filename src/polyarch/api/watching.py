@@ -14,7 +14,6 @@ import msgspec
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.load.generator import USUAL
 from polyarch.experiment.recording.format import Recording, Run, command_line
-from polyarch.experiment.recording.steering import LONGEST
 from polyarch.experiment.results.run import Comparison
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.settings.resolve import is_own
@@ -22,6 +21,9 @@ from polyarch.experiment.trial.spec import Question
 
 if TYPE_CHECKING:
     from polyarch.report.view.live import LivePage
+
+LONGEST = 600.0
+"""Default duration of a steered load in seconds."""
 
 
 def say_where(address: str) -> None:

@@ -29,8 +29,6 @@ from polyarch.experiment.recording.news import Message, News, Operation
 from polyarch.experiment.recording.sim import Recorder
 from polyarch.runtimes.faults.spec import CLIENT, LEADER, BadFault, Fault, changes_of, inject
 
-LONGEST = 600.0
-"""Default duration of a steered load in seconds."""
 _TICK = 0.02
 """Real seconds between two checks for orders."""
 _TELL = 0.1
