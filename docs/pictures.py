@@ -85,7 +85,7 @@ def recorded(page: Any, recording: Recording, name: str) -> None:
 def mending(browser: Any, folder: Path) -> None:
     """A ring just after one of its peers has died, beside the same ring when it has mended."""
     file = folder / "chord.json"
-    pa.run("chord", "lookup", seed=1, duration=3.0, rate=10.0, faults="crash:peer-3@1", record=file)
+    pa.run("chord", "lookup", bits=10, seed=1, duration=3.0, rate=10.0, faults="crash:peer-3@1", record=file)
     recording = load_recording(file)
     repair = next(change for change in recording.runs[0].pictures.changes if "instead of" in change.says)
     page = browser.new_page(viewport={"width": 440, "height": 900})

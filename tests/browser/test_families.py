@@ -161,6 +161,50 @@ def test_consensus_shows_roles_terms_and_logs(show, tmp_path, architecture, term
     page.locator(".state", has_text=f"roleleader{term}2").wait_for()
     assert f"log, by {term}" in page.locator(".state").text_content()
     assert drawn(page, "cells") > 1000
+    assert "leader" not in page.locator(".state dt").all_text_contents()
+    look_at(page, 0.4)
+    follower = min(drawn_links(page))[0]
+    page.locator(".node").select_option(label=follower)
+    page.locator(".state dt", has_text="leader").wait_for()
+
+
+@pytest.mark.parametrize("width", [1366, 400])
+def test_the_line_from_the_clients_to_a_server_passes_through_no_other(show, tmp_path, width):
+    page = opened(show, tmp_path, "raft", "kv", faults="crash:server-4@0.5")
+    page.set_viewport_size({"width": width, "height": 768})
+    look_at(page, 0.9)
+    crossed = page.evaluate(
+        """() => { const { now } = polyarch, { system, model: { nodes } } = now;
+        return nodes.ids.slice(1).flatMap((server) => {
+          now.select(0, server);
+          now.paint();
+          const { start, bend, end } = system.curves.get(server);
+          const at = (t, k) => (1 - t) ** 2 * start[k] + 2 * t * (1 - t) * bend[k] + t * t * end[k];
+          const steps = Array.from({ length: 100 }, (_, i) => i / 100);
+          const inside = ({ x, y, w, h }, t) =>
+            Math.abs(at(t, "x") - x) < w / 2 && Math.abs(at(t, "y") - y) < h / 2;
+          const others = [...system.arranged.spots].filter(([id]) => id && id !== server);
+          return others.filter(([, box]) => steps.some((t) => inside(box, t))).map(([id]) => [server, id]);
+        }) }"""
+    )
+    assert crossed == []
+
+
+def test_a_ring_has_its_values_and_its_whole_legend_on_a_small_laptop(show, tmp_path):
+    page = opened(show, tmp_path, "chord", "lookup", duration=2.0, faults="crash:peer-3@0.5")
+    page.set_viewport_size({"width": 1366, "height": 768})
+    written = page.evaluate(
+        """() => { const texts = [], pen = document.querySelector("canvas.system").getContext("2d");
+        pen.fillText = (text) => texts.push(text);
+        polyarch.now.paint();
+        return texts }"""
+    )
+    changes = load_recording(tmp_path / "run.json").runs[0].pictures.changes
+    identifiers = {change.picture.state["identifier"] for change in changes}
+    assert len(identifiers & set(written)) == 15
+    assert "beside each node: identifier" in page.locator(".legend").text_content()
+    legend = page.locator(".legend").bounding_box()
+    assert legend["y"] + legend["height"] <= 768
 
 
 OWN = """

@@ -152,6 +152,20 @@ def test_a_page_keeps_its_place_when_the_past_is_thinned_out(browser):
         page.wait_for_function("at => polyarch.now.view.at > at", arg=link["at"])
 
 
+def test_the_page_stays_in_the_present_when_the_run_ends(browser):
+    with watched(browser, "raft", "kv", "--fault", "crash:leader@0.2") as (run, page):
+        page.locator(".happened button", has_text="is killed").click()
+        page.wait_for_function("() => polyarch.now.model.length > 2e6")
+        button(page, "Back to now").click()
+        now = page.wait_for_function(
+            "() => polyarch.now.view.at > 1.5e6 && polyarch.now.view.at"
+        ).json_value()
+        run.send_signal(signal.SIGINT)
+        page.get_by_text("This is its whole recording").wait_for()
+        page.wait_for_function("() => document.querySelector('.clock').textContent")
+        assert page.evaluate("polyarch.now.view.at") >= now - 1
+
+
 RING = """() => { const { system, model: { nodes }, view } = polyarch.now;
     const living = nodes.ids.slice(1).filter((id) => !nodes.state(id, view.at));
     const inOrder = living.sort((a, b) => nodes.picture(a, view.at).ring - nodes.picture(b, view.at).ring);

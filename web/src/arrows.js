@@ -2,6 +2,9 @@
 
 import { colour, lines } from "./canvas.js";
 
+const BENDS = [0, 30, 60, 90, 130, 170, 220].flatMap((by) => (by ? [by, -by] : [0])); // pixels to the side of a straight line
+const CLEARANCE = 5; // pixels between a curve and a node that it passes
+
 /** How far a point is from a spot's border; negative inside. */
 export function distance(spot, x, y) {
   return spot.r ? Math.hypot(spot.x - x, spot.y - y) - spot.r : Math.max(Math.abs(spot.x - x) - spot.w / 2, Math.abs(spot.y - y) - spot.h / 2);
@@ -13,20 +16,36 @@ function border(spot, towards) {
   return { x: spot.x + dx * part, y: spot.y + dy * part };
 }
 
-/** A curve from one node to another.  On a circle it bends inwards, and among boxes around one that is in its way. */
-export function curve({ spots, centre }, from, to) {
+/** A curve from one node to another.  On a circle it bends inwards, and a box's curve goes around other nodes. */
+export function curve(arranged, from, to) {
+  const { spots, centre } = arranged;
   const a = spots.get(from), b = spots.get(to), bend = { x: (a.x + b.x) / 2, y: (a.y + b.y) / 2 };
   const length = Math.hypot(b.x - a.x, b.y - a.y);
   if (centre && a.r && b.r) {
     const inwards = Math.hypot(centre.x - bend.x, centre.y - bend.y), part = Math.min(0.5, (0.3 * length) / (inwards || 1));
     bend.x += (centre.x - bend.x) * part;
     bend.y += (centre.y - bend.y) * part;
-  } else if (a.w && b.w && spots.size <= 40) {
-    const crossed = (spot) => [0.2, 0.35, 0.5, 0.65, 0.8].some((t) => distance(spot, a.x + t * (b.x - a.x), a.y + t * (b.y - a.y)) < -6);
-    const between = [...spots.values()].find((spot) => spot.w && spot !== a && spot !== b && crossed(spot));
-    if (between) Math.abs(b.x - a.x) > Math.abs(b.y - a.y) ? (bend.y += between.h * 2) : (bend.x += between.w * 1.3);
+  } else if (spots.size <= 40 && (a.w || b.w)) return detour(arranged, a, b);
+  return through(a, bend, b);
+}
+
+const through = (a, bend, b) => ({ start: border(a, bend), bend, end: border(b, bend) });
+
+/** The flattest curve that stays in the picture and clear of other nodes, or else the one that touches them least. */
+function detour({ spots, width, height }, a, b) {
+  const others = [...spots.values()].filter((spot) => spot !== a && spot !== b);
+  const dx = b.x - a.x, dy = b.y - a.y, length = Math.hypot(dx, dy) || 1, steps = Math.ceil(length / 12);
+  const side = Math.sign(dx || -dy) / length; // the same in both directions
+  const blocked = ({ x, y }) => x < 0 || x > width || y < 0 || y > height || others.some((spot) => distance(spot, x, y) < CLEARANCE);
+  let best = null, least = Infinity;
+  for (const by of BENDS) {
+    const line = through(a, { x: a.x + dx / 2 - dy * side * by, y: a.y + dy / 2 + dx * side * by }, b);
+    let touches = 0;
+    for (let step = 1; step < steps && touches < least; step++) touches += blocked(along(line, step / steps));
+    if (touches < least) (least = touches), (best = line);
+    if (!least) break;
   }
-  return { start: border(a, bend), bend, end: border(b, bend) };
+  return best;
 }
 
 /** The point at a fraction of a curve. */

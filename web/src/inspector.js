@@ -60,13 +60,14 @@ export class Inspector {
     };
     const down = { crash: "dead; this was its last state", pause: "paused" }[nodes.state(node, at)];
     const percent = (turn) => `${(100 * turn).toFixed(1)} %`;
+    const applies = ([name, to]) => name !== role || to.length > 0; // a leader does not lack a leader
     const facts = [
       ["status", down ?? (model.leader(at) === node && !role ? "running, and leads" : "running")],
       role && ["role", role],
       group && ["in", group],
       ...Object.entries(state),
       owns && ["owns", `${percent(owns[0])} to ${percent(owns[1])} of the ring`],
-      ...[...Object.entries(links), ...Object.entries(knows)].map(([name, to]) => [name, listed(to)]),
+      ...[...Object.entries(links), ...Object.entries(knows)].filter(applies).map(([name, to]) => [name, listed(to)]),
       cells?.values.length && [cells.name, cells.values.map((value) => (value === true ? "■" : value === false ? "□" : `${value} `)).join("")],
     ];
     if (!nodes.list[node].pictures.length) {

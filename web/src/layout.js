@@ -85,10 +85,10 @@ export class Layout {
     return spots;
   }
 
-  /** The centre and the radius of the largest circle that leaves room for the other nodes. */
+  /** The centre and the radius of the largest circle that leaves room for the other nodes, and for values around it. */
   #disc(count, { width, height }) {
     const top = this.nodes.ids.length - count > 4 ? STRIP : 0;
-    return { x: width / 2, y: (height + top) / 2, radius: Math.min(width, height - top) / 2 - 6 };
+    return { x: width / 2, y: (height + top) / 2, radius: Math.min(width, height - top) / 2 - 20 };
   }
 
   /** In the order of their places.  Nodes that would touch are moved apart, and a line leads to the true place. */

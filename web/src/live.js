@@ -180,11 +180,11 @@ class LivePage extends RunPage {
     this.draw();
   }
 
-  /** Stop drawing.  The recording's page opens where this one was, unless that was the present. */
+  /** Stop drawing.  The recording's page opens where this one was. */
   close() {
     for (const request of [this.frame, this.timer, this.asked]) cancelAnimationFrame(request);
     clearTimeout(window.polyarch.writing);
-    const { op, ...link } = this.link; // operations have other numbers there
+    const { op, ...link } = super.link; // operations have other numbers there
     history.replaceState(null, "", `#${new URLSearchParams(link)}`);
   }
 

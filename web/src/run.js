@@ -61,7 +61,7 @@ export class RunPage {
     system.draw(view);
     this.find("clock").textContent = moment(view.at, (view.end - view.begin) / 50); // so that a step can be seen
     refill(this.find("legend"), [...system.legend], () => [...system.legend].map(([text, colour]) => {
-      const entry = element("span", text);
+      const entry = element("span", text, colour ? "" : "remark");
       entry.style.setProperty("--kind", `var(--${colour})`);
       return entry;
     }));

@@ -8,6 +8,7 @@ import { CLIENTS } from "./nodes.js";
 const NUMBERED = 24; // the most hops that get their numbers
 const RANGES = ["ask", "answer", "teal"]; // three, so that neighbours differ after one between them has died
 const MOVING = 300; // the most messages that are drawn under way
+const VALUE = 84; // the greatest width of a value beside a dot
 const CROWD = 200; // the most nodes whose links have arrowheads, and can be clicked
 
 export class SystemPicture {
@@ -16,14 +17,15 @@ export class SystemPicture {
     this.model = model;
     this.nodes = model.nodes;
     this.layout = new Layout(model);
-    /** What the colours mean: by text, the colour's name. */
+    /** What the colours mean: by text, the colour's name, which is empty for a remark. */
     this.legend = new Map();
   }
 
   draw(view) {
     const [pen, width, height] = surface(this.canvas);
     if (Math.min(width, height) < 100) return; // the window is being resized
-    this.arranged = this.layout.arrange(view, width, height);
+    this.arranged = { ...this.layout.arrange(view, width, height), width, height };
+    this.curves = new Map();
     this.legend.clear();
     for (const frame of this.arranged.frames ?? []) this.#frame(pen, frame);
     if (this.arranged.ring) this.#ring(pen, view);
@@ -33,6 +35,7 @@ export class SystemPicture {
     if (hops.length) this.#path(pen, view, hops);
     else this.#messages(pen, view);
     this.#nodes(pen, view, hops);
+    if (this.arranged.centre) this.#values(pen, view);
     if (hops.length <= NUMBERED) this.#numbers(pen, view, hops);
   }
 
@@ -43,7 +46,8 @@ export class SystemPicture {
   }
 
   #curve(from, to) {
-    return curve(this.arranged, from, to);
+    const key = from * this.nodes.list.length + to;
+    return this.curves.get(key) ?? this.curves.set(key, curve(this.arranged, from, to)).get(key);
   }
 
   #frame(pen, { name, x, y, w, h }) {
@@ -213,6 +217,28 @@ export class SystemPicture {
     pen.fillText(fitting(pen, name, (w - 4) * 1.2), x, y + (captioned ? -2 : 4), w - 4);
     pen.font = font(10.5);
     if (captioned) pen.fillText(fitting(pen, caption, (w - 4) * 1.2), x, y + 11, w - 4);
+  }
+
+  /** The first value of each dot on a circle: outside the circle, or else inside, or left out if neither has room. */
+  #values(pen, { at }) {
+    const { spots, centre, width, height } = this.arranged, taken = [...spots.values()].filter((spot) => spot.w);
+    const apart = (a, b) => Math.abs(a.x - b.x) >= (a.w + b.w) / 2 || Math.abs(a.y - b.y) >= (a.h + b.h) / 2;
+    const free = (box) => Math.abs(box.x - width / 2) <= (width - box.w) / 2 && Math.abs(box.y - height / 2) <= (height - box.h) / 2 && taken.every((other) => apart(box, other));
+    pen.font = font(10.5);
+    pen.textAlign = "center";
+    for (const [id, spot] of spots) {
+      const [first] = Object.entries(this.nodes.picture(id, at).state ?? {});
+      if (!first || !(spot.r >= 10) || this.nodes.state(id, at) === "crash") continue;
+      const text = fitting(pen, first[1], VALUE), w = pen.measureText(text).width + 4, h = 11;
+      const away = Math.hypot(spot.x - centre.x, spot.y - centre.y), turn = Math.atan2(spot.x - centre.x, centre.y - spot.y) / (2 * Math.PI);
+      const depth = (Math.abs(spot.x - centre.x) * w + Math.abs(spot.y - centre.y) * h) / away / 2; // of half the text, along the radius
+      const beside = (radius, side) => ({ ...around(centre, turn, radius + side * depth), w, h });
+      const box = [beside(centre.radius + 4, 1), beside(centre.radius + 16, 1), beside(away - spot.r - 4, -1)].find(free);
+      if (!box) continue;
+      taken.push(box);
+      label(pen, text, box.x, box.y + 4, "quiet");
+      this.legend.set(`beside each node: ${first[0]}`, "");
+    }
   }
 
   /** Names beside dots that are too small for their numbers: those that would cover another one are left out. */

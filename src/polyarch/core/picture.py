@@ -56,7 +56,7 @@ class Picture:
     knows: Mapping[str, Any] = dataclasses.field(default_factory=dict)
     """Further links, such as a routing table, which are drawn while the node is selected."""
     state: Mapping[str, object] = dataclasses.field(default_factory=dict)
-    """Values by name.  The first is written on the node if there is room."""
+    """Values by name.  The first is written on or beside the node if there is room."""
     cells: Cells | None = None
 
 

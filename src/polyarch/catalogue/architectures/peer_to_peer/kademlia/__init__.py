@@ -377,7 +377,7 @@ class Kademlia(Joining):
             ring=self.me.id / (1 << self.bits),
             links={"closest contact": min(nearest, key=lambda peer: peer.id ^ self.me.id, default=None)},
             knows={f"bucket {i}": sorted(bucket) for i, bucket in enumerate(buckets) if bucket},
-            state={"identifier begins with": f"{self.me.id:0{self.bits}b}"[:12]},
+            state={"identifier prefix": f"{self.me.id:0{self.bits}b}"[:12]},
             cells=Cells("contacts in each bucket", [len(bucket) for bucket in buckets]),
         )
 
