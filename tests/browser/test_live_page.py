@@ -152,6 +152,12 @@ def test_a_page_keeps_its_place_when_the_past_is_thinned_out(browser):
         page.wait_for_function("at => polyarch.now.view.at > at", arg=link["at"])
 
 
+def test_a_step_back_leaves_the_present_even_if_no_earlier_message_is_left(browser):
+    with watched(browser, "raft", "kv") as (_, page):
+        page.evaluate("() => { const { now } = polyarch; now.view.show(0, 1000, 0); now.step(false) }")
+        assert not page.evaluate("polyarch.now.present")
+
+
 def test_the_page_stays_in_the_present_when_the_run_ends(browser):
     with watched(browser, "raft", "kv", "--fault", "crash:leader@0.2") as (run, page):
         page.locator(".happened button", has_text="is killed").click()

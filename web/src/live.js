@@ -66,9 +66,10 @@ class LivePage extends RunPage {
 
   /** Start again with everything so far, of which older parts may have been thinned out. */
   restart(everything) {
-    const { link } = this, { peer, retries } = this.view, model = new GrowingModel(everything);
+    const { link } = this, { begin, end, at, peer, retries } = this.view, model = new GrowingModel(everything);
     model.add(everything);
     this.open(model);
+    this.view.show(begin, end, at);
     this.link = link;
     Object.assign(this.view, { node: link.node ?? -1, peer, retries });
     this.#status(everything);
@@ -159,6 +160,7 @@ class LivePage extends RunPage {
 
   /** Beyond the last message, a simulation is advanced to its next one. */
   step(forward) {
+    if (!forward) this.seek(this.view.at); // leave the present, even if earlier messages have been thinned out
     if (!(forward && this.present) && super.step(forward)) return true;
     if (!forward || this.speed == null || this.view.own.length) return false;
     this.#toPresent();

@@ -227,8 +227,9 @@ export class SystemPicture {
     pen.font = font(10.5);
     pen.textAlign = "center";
     for (const [id, spot] of spots) {
+      if (!(spot.r >= 10) || this.nodes.state(id, at) === "crash") continue;
       const [first] = Object.entries(this.nodes.picture(id, at).state ?? {});
-      if (!first || !(spot.r >= 10) || this.nodes.state(id, at) === "crash") continue;
+      if (!first) continue;
       const text = fitting(pen, first[1], VALUE), w = pen.measureText(text).width + 4, h = 11;
       const away = Math.hypot(spot.x - centre.x, spot.y - centre.y), turn = Math.atan2(spot.x - centre.x, centre.y - spot.y) / (2 * Math.PI);
       const depth = (Math.abs(spot.x - centre.x) * w + Math.abs(spot.y - centre.y) * h) / away / 2; // of half the text, along the radius
