@@ -1,4 +1,4 @@
-"""The time and the memory that ``break`` takes for the example checkout, and for 20 kinds of write.
+"""The time and the memory that ``break`` takes for the example checkout, and for 20 and 100 kinds of write.
 
     python benchmarks/small_journeys.py [--runs N] [--json FILE|-]
 
@@ -8,6 +8,7 @@ The time is that of the whole command.  The memory is the peak PSS of Polyarch's
 from __future__ import annotations
 
 import contextlib
+import itertools
 import json
 import shutil
 import string
@@ -40,9 +41,9 @@ http.server.ThreadingHTTPServer(("", 8000), Handler).serve_forever()
 """
 
 
-def write_twenty(folder: Path) -> None:
+def write_kinds(folder: Path, count: int) -> None:
     """Each write reads a row and writes two, in one transaction."""
-    tables = [f"orders_{letter}" for letter in string.ascii_lowercase[:20]]
+    tables = [f"orders_{a}{b}" for a, b in itertools.product(string.ascii_lowercase, repeat=2)][:count]
     statements = ["CREATE TABLE stock (name text PRIMARY KEY, n int)"]
     for table in tables:
         statements += (
@@ -83,8 +84,9 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as scratch:
         folder = shutil.copytree(CHECKOUT, Path(scratch, "project"))
         found["checkout"] = [measure(folder) for _ in range(options.runs)]
-        write_twenty(folder)
-        found["20 writes"] = [measure(folder) for _ in range(options.runs)]
+        for count in 20, 100:
+            write_kinds(folder, count)
+            found[f"{count} writes"] = [measure(folder) for _ in range(options.runs)]
     rows = [[name, *(shown(spread(values), 0) for values in zip(*runs))] for name, runs in found.items()]
     record = {"environment": environment("polyarch"), "runs": found}
     emit(options, record, "Small journeys", ["", "seconds", "MB"], rows)
