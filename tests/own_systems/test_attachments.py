@@ -4,6 +4,7 @@ import pytest
 
 from polyarch.own_systems.attachments import pooler
 from polyarch.own_systems.attachments.database import Unavailable
+from polyarch.own_systems.attachments.pooler import about_prepared_statements, configuration
 from polyarch.own_systems.attachments.postgresql_wire import Message, query
 from polyarch.own_systems.attachments.preparation import ready_for_a_standby
 from polyarch.own_systems.attachments.session_state import SessionState
@@ -114,3 +115,9 @@ def test_pgbouncer_does_what_its_version_can(tmp_path, version, loses_the_style,
     assert ("setting" in state.used) == loses_the_style
     settings = pooler.configuration(tmp_path, "transaction", found)
     assert ("max_prepared_statements = 200" in settings) == carries_statements
+
+
+@pytest.mark.parametrize(("version", "is_carried"), [((1, 18), False), ((1, 22), True), ((1, 25), True)])
+def test_the_answer_says_whether_the_pooler_carried_prepared_statements(tmp_path, version, is_carried):
+    assert ("max_prepared_statements" in configuration(tmp_path, "transaction", version)) == is_carried
+    assert about_prepared_statements(version).startswith("It carried") == is_carried

@@ -38,6 +38,7 @@ from polyarch.runtimes.supervise.enter import NOBODY
 Mode = Literal["transaction", "session"]
 _SESSIONS = 7
 """A client meets a session again after this many transactions.  A prime fits the fewest rhythms."""
+_CAN_PREPARE = 1, 21
 _SOCKET = ".s.PGSQL.5432"
 _CONFIGURATION = """[databases]
 * = host='{folder}' port=1
@@ -76,9 +77,16 @@ def version_of(program: str) -> tuple[int, ...]:
 def configuration(folder: Path, mode: Mode, version: tuple[int, ...]) -> str:
     """The settings.  Every version that can carry prepared statements does so, as 1.24 does by default."""
     text = _CONFIGURATION.format(folder=folder, mode=mode)
-    if version >= (1, 21):
+    if version >= _CAN_PREPARE:
         text += "max_prepared_statements = 200\n"
     return text
+
+
+def about_prepared_statements(version: tuple[int, ...]) -> str:
+    """A sentence on how a verdict with this version may differ with another."""
+    if version >= _CAN_PREPARE:
+        return "It carried prepared statements, which 1.21 to 1.23 do only with max_prepared_statements."
+    return "It cannot carry prepared statements. Versions from 1.21 on can, and from 1.24 on do by default."
 
 
 class Pooler:

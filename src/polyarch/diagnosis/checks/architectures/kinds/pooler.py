@@ -21,7 +21,7 @@ from polyarch.diagnosis.lab.instances.steps import Attach, Detach, NoStart, Rest
 from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.lab.stores import counted
-from polyarch.own_systems.attachments.pooler import Mode
+from polyarch.own_systems.attachments.pooler import Mode, about_prepared_statements
 from polyarch.own_systems.attachments.session_state import Feature, SessionState
 
 _WORDS: dict[Feature, tuple[str, str]] = {
@@ -87,7 +87,7 @@ def experiments(known: Unchanged) -> Steps[str]:
     doubts = [feature for feature in _doubtful(first.state) if feature not in explained]
     for feature in doubts:
         yield Report(_without_a_symptom(known, first, feature))
-    yield Remark(f"This was {first.pooler}. Its version decides whether prepared statements work.")
+    yield Remark(f"This was {first.pooler}. {about_prepared_statements(first.state.pooler_version)}")
     if doubts:
         yield Require(f"nothing depends on {_uses(first.state, doubts)} in a later transaction")
     return f"{counted(len(known.compared), 'step')} went as usual behind {first.pooler}"
