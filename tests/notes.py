@@ -1,10 +1,16 @@
 """The project ``stores``: an application that saves notes in some store, with a bug and its twin."""
 
+import contextlib
 import json
 import shutil
+import socket
 from pathlib import Path
 
+from msgspec.structs import replace
+
 import polyarch as pa
+from polyarch.own_systems.description import UNKNOWN_STORE
+from rewinding import running
 
 PROJECT = Path(__file__).with_name("systems") / "projects/stores"
 
@@ -42,6 +48,24 @@ def check_one_instance(folder, on):
     tests = f"python3 {folder}/use.py careful notes careful notes"
     found = pa.break_(folder, on=on, tests=tests, as_="replicas")
     assert [one.works for one in found.moves] == ["yes"], found.text()
+
+
+def check_rewinding_the_ledger(folder, on, service):
+    """It answers from its memory, and writes through a map, which leaves the time of its file as it is."""
+    with running(folder, {"db": service}, on, volumes={"data": {}}) as system:
+        services = system.stores.subject.services
+        services["db"] = replace(services["db"], what=UNKNOWN_STORE)
+        door = system.wait(system.sandbox.door("db", 8100))
+
+        def ask(key=""):
+            with contextlib.closing(socket.socket(socket.AF_UNIX)) as line:
+                line.connect(door)
+                head = f"Idempotency-Key: {key}\r\nContent-Length: 0\r\n\r\n"
+                line.sendall(f"{'POST' if key else 'GET'} /notes HTTP/1.0\r\n{head}".encode())
+                with line.makefile("rb") as answer:
+                    return answer.read().partition(b"\r\n\r\n")[2]
+
+        system.check_rewinding(ask, ["first", "second"], ask)
 
 
 def check_lines_above_the_compose_file(folder, on, how):

@@ -6,7 +6,14 @@ import shutil
 import pytest
 from images import image, program
 
-from notes import PROJECT, check_bug_and_twin, check_lines_above_the_compose_file, check_one_instance, project
+from notes import (
+    PROJECT,
+    check_bug_and_twin,
+    check_lines_above_the_compose_file,
+    check_one_instance,
+    check_rewinding_the_ledger,
+    project,
+)
 from polyarch.own_systems.sandbox.engine.connection import connect, find_engine
 from rewinding import WEB, require, running
 
@@ -77,7 +84,13 @@ def test_an_unknown_store_is_judged_by_the_writes_that_it_accepted(tmp_path, led
 
 @pytest.mark.further
 @pytest.mark.parametrize("volumes", [["data:/var/lib/ledger"], []])
-def test_an_unknown_store_is_rewound_and_never_doubled(tmp_path, ledger, volumes):
+def test_an_unknown_store_is_stopped_while_its_files_are_put_back(tmp_path, ledger, volumes):
+    check_rewinding_the_ledger(tmp_path, "docker", {"image": ledger, "volumes": volumes})
+
+
+@pytest.mark.further
+@pytest.mark.parametrize("volumes", [["data:/var/lib/ledger"], []])
+def test_an_unknown_store_is_never_doubled(tmp_path, ledger, volumes):
     folder = project(tmp_path, "ledger", "http://store:8100", {"image": ledger, "volumes": volumes})
     check_one_instance(folder, "docker")
 

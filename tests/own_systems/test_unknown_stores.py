@@ -1,8 +1,13 @@
 """Stores whose images have names that Polyarch does not know."""
 
+import mmap
+import time
+
 import pytest
 
 from polyarch.own_systems.description import Description
+from polyarch.own_systems.feeds.files import Files
+from polyarch.own_systems.feeds.folders import Folder
 from polyarch.own_systems.sandbox.engine.project import _service
 from polyarch.own_systems.spares import programs_in
 
@@ -75,3 +80,19 @@ def test_the_limit_on_ports_holds_on_an_engine_too(tmp_path):
 @pytest.mark.parametrize("image", ["axllent/mailpit:v1", "maildev/maildev", "mailhog/mailhog", "adminer"])
 def test_a_service_for_development_is_never_doubled(tmp_path, image):
     assert programs_in(project(tmp_path, {"image": image}), "web") == ["web"]
+
+
+def test_a_write_through_a_memory_map_is_put_back(tmp_path):
+    (tmp_path / "data").mkdir()
+    (path := tmp_path / "data/pages").write_bytes(bytes(4096))
+    files, folders = Files(str(tmp_path / "scratch")), [Folder("db", str(path.parent), "/data")]
+    with path.open("r+b") as file, mmap.mmap(file.fileno(), 0) as pages:
+        pages[0] = 1
+        time.sleep(0.05)  # a file that has just changed is read again anyway
+        first = files.changes(folders, ["db"])["state"]
+        pages[0] = 2  # its page is dirty already, so the file keeps its time
+        assert files.changes(folders, ["db"])["changes"] == []
+        assert files.rewind(first)["running"] == ["db"]
+        assert pages[0] == 2
+    assert files.rewind(first, stopped=["db"])["failures"] == []
+    assert path.read_bytes()[0] == 1

@@ -6,7 +6,14 @@ import shutil
 
 import pytest
 
-from notes import PROJECT, check_bug_and_twin, check_lines_above_the_compose_file, check_one_instance, project
+from notes import (
+    PROJECT,
+    check_bug_and_twin,
+    check_lines_above_the_compose_file,
+    check_one_instance,
+    check_rewinding_the_ledger,
+    project,
+)
 from polyarch.own_systems import recognition
 from polyarch.own_systems.products.greetings import answered
 from rewinding import MARIADB, POSTGRESQL, WEB, require, running
@@ -28,8 +35,12 @@ def test_an_unknown_store_is_judged_by_the_writes_that_it_accepted(tmp_path):
     check_bug_and_twin(project(tmp_path, "ledger", "http://store:8100", LEDGER), "local", "store")
 
 
+def test_an_unknown_store_is_stopped_while_its_files_are_put_back(tmp_path):
+    check_rewinding_the_ledger(tmp_path, "namespaces", LEDGER)
+
+
 @pytest.mark.usefixtures("python_is_a_store")
-def test_an_unknown_store_is_rewound_and_never_doubled(tmp_path):
+def test_an_unknown_store_is_never_doubled(tmp_path):
     check_one_instance(project(tmp_path, "ledger", "http://store:8100", LEDGER), "local")
 
 
