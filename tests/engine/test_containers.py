@@ -147,7 +147,8 @@ server = socket.create_server(("", 8000))
 if os.fork():
     os.wait()
     sys.exit(3)
-while time.process_time() < 1.5:
+until = time.monotonic() + 1.5
+while time.monotonic() < until:
     pass
 import shop
 """
