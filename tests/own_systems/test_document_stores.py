@@ -15,7 +15,8 @@ from polyarch.own_systems.products.catalogue.elasticsearch import Elasticsearch
 class WithoutIndices(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         is_elastic = self.headers["authorization"] == "Basic ZWxhc3RpYzpwdy0x"
-        self.wfile.write(b"HTTP/1.0 200 OK\r\n\r\n{}" if is_elastic else b"HTTP/1.0 401 No\r\n\r\n")
+        status = b"200 OK" if is_elastic else b"401 No"
+        self.wfile.write(b"HTTP/1.0 %s\r\nContent-Length: 2\r\n\r\n{}" % status)
 
 
 @pytest.mark.parametrize("wants_tls", [True, False])
