@@ -61,9 +61,9 @@ class Engine:
             experiments = [experiment for experiment in experiments if experiment.group in offered]
         self._schedule(experiments)
 
-    def run(self, lab: Lab) -> None:
+    def run(self, lab: Lab, meanwhile: Callable[[], None] = lambda: None) -> None:
         """Make the planned experiments, as far as this lab can.  The first copy then makes those that the
-        others have left."""
+        others have left.  It calls ``meanwhile`` before it waits for them."""
         driver, left = self._driver(lab), self.deadline - time.monotonic()
         self._slice = min(max(left / _SLICES, _SHORTEST_SLICE), _LONGEST_SLICE)
         is_used_up = self._work_off(driver)
@@ -74,6 +74,7 @@ class Engine:
             lab.wait("waiting for the other copies")
             self._pass_on_findings()
 
+        meanwhile()
         groups = {job.experiment.group for job in self._passed_over.values()}
         self.share.wait(idle, unclaimed=() if driver.obstacle else groups)
         self._take_over()

@@ -19,7 +19,7 @@ from polyarch.diagnosis.engine.experiment import Experiment
 from polyarch.diagnosis.engine.journey_copies import copies_for, end_of_the_journey, lead
 from polyarch.diagnosis.engine.queue import Engine
 from polyarch.diagnosis.engine.scope import Scope
-from polyarch.diagnosis.findings.record import Diagnosis, Finding
+from polyarch.diagnosis.findings.record import Diagnosis, Finding, Moment
 from polyarch.diagnosis.lab.journey_lab import JourneyLab, Source, fresh_copy
 from polyarch.diagnosis.lab.journeys.locating import Traced, trace, with_hooks, with_lines
 from polyarch.diagnosis.lab.journeys.selection import work_of
@@ -50,8 +50,9 @@ def examine_writes(question: Question, source: Source, scope: Scope) -> Diagnosi
         try:
             examination.test()
             found = examination.results.record()
-            traces = [part.traced for part in examination.results.parts_of_others]
-            found = with_lines(found, examination.traced(found.findings or ()), *traces)
+            examination.trace(found.findings or ())
+            of_others = (part.traced for part in examination.results.parts_of_others)
+            found = with_lines(found, *examination.traces, *of_others)
         except KeyboardInterrupt:
             lab.trial.stopped = True
             examination.engine.interrupt()
@@ -68,7 +69,8 @@ def _help(scope: Scope, question: Question, source: Source, share: Share) -> Non
         try:
             examination.test()
             part = examination.results.part()
-            part = part._replace(traced=examination.traced(part.findings))
+            examination.trace(part.findings)
+            part = part._replace(traced=examination.traces[0])
         except KeyboardInterrupt:
             lab.trial.stopped = True
             part = examination.results.part()
@@ -89,6 +91,9 @@ class WriteExamination:
         check.notes.readers = [step for step in lab.journey.shown if step.is_read and scope.takes(step)]
         self.plan = BreadthFirst(check, self.rewound, is_alone=share.is_alone)
         self.results = Results(lab, self.engine, self.plan, chosen)
+        self.traces: list[Traced] = []
+        self._traced: set[tuple[Moment, ...]] = set()
+        """The stories whose lines have been sought."""
 
     def test(self) -> None:
         """Make the experiments."""
@@ -102,7 +107,7 @@ class WriteExamination:
         engine.plan(self.plan.experiments())
         if share.fixed:
             share.until_all_are_ready(lambda: lab.wait("waiting for the other copies"), engine.deadline)
-        engine.run(lab)
+        engine.run(lab, meanwhile=lambda: self.trace(self.results.part().findings))
         tested = self.results.tested_requests()
         self._visit_anew([script for script in lab.scripts if self._is_left(script, tested)], end)
 
@@ -121,12 +126,13 @@ class WriteExamination:
 
         self.engine.may_take = may_take
 
-    def traced(self, findings: Sequence[Finding]) -> Traced:
-        """The stacks for those of the findings that this copy has made."""
-        others = {finding.story for part in self.results.parts_of_others for finding in part.findings}
+    def trace(self, findings: Sequence[Finding]) -> None:
+        """Seek the stacks for those of the findings for which no copy has done so."""
+        self._traced |= {finding.story for part in self.results.parts_of_others for finding in part.findings}
         known = {check.runner: [*check.notes.writes, *check.notes.readers] for check in self.results.checks}
-        own = [finding for finding in findings if finding.story not in others]
-        return trace(own, known, self.lab.ended, self.engine.deadline)
+        new = [finding for finding in findings if finding.story not in self._traced]
+        self.traces.append(trace(new, known, self.lab.ended, self.engine.deadline))
+        self._traced |= {finding.story for finding in new}
 
     # -- written visits -----------------------------------------------------------------------------------
 
