@@ -107,6 +107,20 @@ def test_a_mail_is_one_call():
     assert [(one.point.name, one.point.reply) for one in watch.messages] == [(MAIL, False), (MAIL, True)]
 
 
+@pytest.mark.parametrize("cuts", [(), (20,), (21,), (20, 21)])
+def test_a_command_of_mongodb_is_named_although_its_header_comes_first(cuts):
+    """Node's driver writes the header, the kind of section and the document one by one."""
+    document = b"\x14\0\0\0\x02find\0\x05\0\0\0pubs\0\0"
+    message = struct.pack("<iiiiIB", 21 + len(document), 7, 0, 2013, 0, 0) + document
+    talk = Conversation(Namer(message))
+    watch = Watch(Orders(services={"web-0": "web", "db-0": "db"}))
+    for _ in range(2):
+        for begin, end in zip((0, *cuts), (*cuts, None), strict=True):
+            watch.passing(talk, 1, ("web-0", "db-0"), message[begin:end], False, 0.0)
+        watch.passing(talk, 1, ("web-0", "db-0"), b"answer", True, 0.0)
+    assert [one.point.name for one in watch.messages] == ["find pubs"] * 4
+
+
 def test_a_connection_that_cannot_be_decoded_says_so():
     streams = opened(PREFACE)
     assert streams.feed(frame(1, 4, 1, b"\xff\xff"), True, 0.0) is None
