@@ -75,3 +75,9 @@ def test_one_line_adds_the_application_with_its_localhost_addresses(project):
         ("other", 5432): 5432,
         ("app", 3000): 3000,
     }
+
+
+def test_the_added_application_is_awaited_until_it_listens(project):
+    project.file("polyarch.yaml", "front: app\nservices: {app: npm start, jobs: node jobs.js}")
+    services = {service.name: service for service in project.read(STORES).services}
+    assert (services["app"].declares_ports, services["jobs"].declares_ports) == (True, False)

@@ -92,7 +92,13 @@ def with_added_programs(description: Description) -> Description:
         for service in description.services
     ]
     front = description.front or (added[0].name if len(added) == 1 else "")
+    services = [_as_a_server(service) if service.name == front else service for service in services]
     return replace(description, services=tuple(services), front=front)
+
+
+def _as_a_server(front: Service) -> Service:
+    """The front counts as having ports, or a slow start would pass for the waiting of a worker."""
+    return replace(front, places={"ports": front.place(), **front.places})
 
 
 def _is_only_ours(service: Service) -> bool:
