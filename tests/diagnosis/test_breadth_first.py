@@ -5,9 +5,11 @@ from unittest import mock
 import pytest
 from paper_system import PaperSystem
 
+from polyarch.diagnosis.checks.writes.results import in_the_journeys_order
 from polyarch.diagnosis.engine import driver, queue
 from polyarch.diagnosis.lab.journeys.selection import writes_of
 from polyarch.diagnosis.oracle.aims import RACE
+from polyarch.diagnosis.oracle.call_records import Calls, Refusal
 
 
 def long_writes(count, serve=None):
@@ -141,3 +143,12 @@ def test_requests_that_differ_only_in_a_name_in_their_path_are_one_kind():
         "POST /demo/import",
         "POST /elsewhere/add",
     ]
+
+
+def test_the_record_has_one_order_whichever_copy_was_first():
+    system = long_writes(1)
+    system.show("GET /page")
+    refusals = [Refusal(name, "stock", "fails", 1, 1) for name in ("GET /page", "POST /k")]
+    for found in refusals, refusals[::-1]:
+        ordered = in_the_journeys_order(Calls(refusals=tuple(found)), system.journey.shown)
+        assert [*ordered.refusals] == refusals

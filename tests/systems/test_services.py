@@ -27,7 +27,7 @@ def test_the_example_has_a_late_call_and_an_ignored_refusal(tmp_path):
     assert all(finding.sequence for finding in found.findings[:2])
     assert "While products refuses, GET /products/kettle and POST /orders/ada fail." in found.text()
 
-    # The first copy has made the refusals and the kills, and the second the others, each only once.
+    # The two copies have made each fault only once.
     (order,) = found.calls.requests
     faults = [struck.fault for call in order.calls for struck in call.struck]
     assert (found.copies, found.calls.gaps) == (2, ()), found.text()

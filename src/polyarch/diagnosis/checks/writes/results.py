@@ -162,7 +162,7 @@ class Results:
         counts = {write.request: write for write in calls.kinds_of_write}
         planned = [name for part in parts for name in part.begun]
         calls = ledger.with_doubts(calls).with_gaps(self._untested(planned))
-        calls = replace(calls, made=tuple(kind.name for kind in all_kinds() if kind.name in calls.made))
+        calls = in_the_journeys_order(calls, self.lab.journey.shown)
         why = self.lab.obstacle or self.engine.why_unfinished(is_interrupted=self.trial.stopped)
         writes = {write.name for check in self.checks for write in check.notes.writes}
         calls = ledger.with_open_cells(calls, writes, why)
@@ -237,6 +237,22 @@ class Results:
             more = f" and {len(names) - _NAMED} more" if len(names) > _NAMED else ""
             if names:
                 yield f"these {what}, so they were not tested: {', '.join([*names][:_NAMED])}{more}"
+
+
+def in_the_journeys_order(calls: Calls, journey: Sequence[Shown]) -> Calls:
+    """The record in an order that does not depend on which copy has made which experiment."""
+    places = {step.name: (not step.is_read, step.at) for step in reversed(journey)}
+
+    def place_of(request: str) -> tuple[bool, int]:
+        return places.get(request, (True, len(journey)))
+
+    return replace(
+        calls,
+        requests=tuple(sorted(calls.requests, key=lambda write: place_of(write.request)[1])),
+        refusals=tuple(sorted(calls.refusals, key=lambda refusal: place_of(refusal.request))),
+        done_again=tuple(sorted(calls.done_again, key=place_of)),
+        made=tuple(kind.name for kind in all_kinds() if kind.name in calls.made),
+    )
 
 
 def _not_tested(write: Shown, why: str) -> Gap:
