@@ -37,6 +37,12 @@ class Loading:
         return ComponentError("it listens on no port")
 
 
+def wait_for(container, monkeypatch):
+    monkeypatch.setattr(readiness, "time", SimpleNamespace(monotonic=lambda: container.now))
+    monkeypatch.setattr(readiness, "asyncio", SimpleNamespace(sleep=lambda _: asyncio.sleep(0)))
+    return asyncio.run(readiness.Readiness(container, [], 0.0).wait())
+
+
 @pytest.fixture
 def start(monkeypatch):
     def started(computes, listens, command=(), ports=()):
@@ -44,10 +50,7 @@ def start(monkeypatch):
         service = Service(
             name="db", command=(), folder="", what="PostgreSQL", container=definition, ports=ports
         )
-        container = Loading(service, computes, listens)
-        monkeypatch.setattr(readiness, "time", SimpleNamespace(monotonic=lambda: container.now))
-        monkeypatch.setattr(readiness, "asyncio", SimpleNamespace(sleep=lambda _: asyncio.sleep(0)))
-        return asyncio.run(readiness.Readiness(container, [], 0.0).wait())
+        return wait_for(Loading(service, computes, listens), monkeypatch)
 
     return started
 
@@ -67,3 +70,26 @@ def test_a_tool_in_a_stores_image_is_a_worker(start):
 def test_a_store_that_never_listens_is_given_up(start, computes):
     with pytest.raises(ComponentError, match="listens on no port"):
         start(computes, 9999, ports=(5432,))
+
+
+class Forking(Loading):
+    """A server whose worker loads until it fails.  The server ends with it, while the engine lists the
+    processes."""
+
+    async def inspect(self):
+        self.now += 1
+        return {"State": {"Running": self.now < self.computes, "ExitCode": 3}}
+
+    async def has_workers(self):
+        self.now += 1
+        return self.now < self.computes
+
+    async def failure(self, what):
+        return ComponentError(what)
+
+
+@pytest.mark.parametrize("ends", [2, 4, 6])
+def test_a_server_that_ends_while_a_slow_engine_is_asked_is_not_ready(monkeypatch, ends):
+    container = Forking(Service(name="web", command=(), folder="", ports=(5432,)), ends, listens=0)
+    with pytest.raises(ComponentError, match="ended with status 3"):
+        wait_for(container, monkeypatch)

@@ -36,7 +36,7 @@ _HEALTH = 15.0
 _CRASHES = 4
 """Restarts, while no other service is starting, after which a service is given up."""
 _FORKING, _LOADING = 0.3, 10.0
-"""Seconds after a port has opened in which its server may fork workers, and in which those may load."""
+"""Seconds in which a server that listens may fork workers or end with them, and in which those may load."""
 _STUCK = 3.0
 """Seconds without computing after which a program that listens only on its own localhost is given up."""
 _FIRST_SCRIPTS = 1800.0
@@ -66,6 +66,8 @@ class Readiness:
         self.computed = 0.0
         self.computed_at = began
         """When it was last seen computing without a port."""
+        self.loaded_at: float | None = None
+        """Since when it has listened without any worker that loads."""
         self.restarts: int | None = None
 
     async def wait(self) -> Started:
@@ -101,6 +103,7 @@ class Readiness:
             raise await container.unhealthy(state)
         if down or service.completes or not await self._works(found, seen, now):
             self.working_since, self.quiet_since = now, now if down else self.quiet_since
+            self.loaded_at = None
             if late and not service.completes and not (health == "starting" and self.health_matters):
                 raise await container.not_listening(seen)
             if not (down or seen.ports or service.what or service.completes):
@@ -130,10 +133,13 @@ class Readiness:
     async def _is_loading(self, now: float) -> bool:
         """gunicorn opens its port before its workers load the application, and ends if they cannot."""
         await self._measure(now)
-        if now - self.working_since < _FORKING:
-            return True
         is_busy = self.quiet_since == self.measured and now - self.working_since < _LOADING
-        return is_busy and await self.container.has_workers()
+        if is_busy and await self.container.has_workers():
+            self.loaded_at = None
+            return True
+        if self.loaded_at is None:  # its workers may have just failed, so only a later look decides
+            self.loaded_at = time.monotonic()
+        return now - self.loaded_at < _FORKING
 
     async def _measure(self, now: float) -> None:
         if now - self.measured > 0.25:
