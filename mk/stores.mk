@@ -1,10 +1,13 @@
 # make stores-test: search engines and an object store, which are conda-forge's, and stores without a known name.
+# It also runs MariaDB with TLS and with a standby, and PgBouncer, where this machine has them.
 FOR_STORES := .venv-stores
 
 .PHONY: stores-test stores-docker
-stores-test: $(INSTALLED_DEV) $(FOR_STORES)/.installed ## Meilisearch, MinIO, OpenSearch, and unknown stores
+stores-test: $(INSTALLED_DEV) $(FOR_STORES)/.installed .venv-systems/.installed ## Meilisearch, MinIO, OpenSearch, unknown stores, TLS, standbys and poolers
 	PATH="$(CURDIR)/$(BIN):$$PATH:/usr/sbin:$(CURDIR)/$(FOR_STORES)/bin" $(BIN)/python -m pytest -m systems \
 		tests/systems/test_search_and_objects.py tests/systems/test_stores_without_names.py
+	$(WITH_PROGRAMS) $(BIN)/python -m pytest -m "systems and further" \
+		tests/systems/test_mariadb_over_tls.py tests/systems/test_standbys_and_poolers.py
 
 stores-docker: $(INSTALLED_DEV) $(FOR_STORES)/.installed .venv-engine/.installed-docker ## Such stores on a private engine; needs root
 	$(ON_ENGINE) sh -c 'python tests/engine/images.py && PATH="$$PATH:$(CURDIR)/$(FOR_STORES)/bin" \

@@ -19,6 +19,16 @@ from rewinding import WEB, require, running
 
 pytestmark = [pytest.mark.docker, pytest.mark.usefixtures("nothing_is_left")]
 
+SLOW_ENTRYPOINT = """#!/bin/sh
+if [ ! -e /data/loaded ]; then
+    end=$(($(date +%s) + 35))
+    while [ "$(date +%s)" -lt $end ]; do :; done
+    touch /data/loaded
+fi
+exec "$@" --protected-mode no
+"""
+"""At its first start it computes, as if it loaded a dump, for longer than a busy worker is awaited."""
+
 
 @pytest.fixture(autouse=True)
 def without_lines(monkeypatch):
@@ -103,6 +113,28 @@ def test_a_store_is_known_by_what_it_speaks(tmp_path):
     check_bug_and_twin(
         project(tmp_path, "redis", "tcp://store:7000", {"image": "keeper:1"}), "docker", "Redis"
     )
+
+
+@pytest.mark.further
+def test_a_known_store_is_read_although_its_first_start_is_long(tmp_path):
+    changes = [
+        'ENTRYPOINT ["/entrypoint"]',
+        'CMD ["redis-server"]',
+        "WORKDIR /data",
+        "VOLUME /data",
+        "EXPOSE 6379",
+    ]
+    with connect(find_engine()) as client:
+        image(
+            client,
+            "redis:slow",
+            programs=[program("redis-server")],
+            folders=["/data"],
+            texts={"/entrypoint": SLOW_ENTRYPOINT},
+            changes=changes,
+        )
+    folder = project(tmp_path, "redis", "redis://store:6379", {"image": "redis:slow"})
+    check_bug_and_twin(folder, "docker", "Redis")
 
 
 @pytest.mark.further

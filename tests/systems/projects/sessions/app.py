@@ -1,9 +1,14 @@
-"""A list of notes, on connections that stay open."""
+"""A list of notes, on connections that stay open.
+
+With SOUND, it keeps nothing in a session of PostgreSQL, and reads the notes from the primary.
+"""
 
 import functools
 import http.server
 import json
 import os
+
+SOUND = bool(os.environ["SOUND"])
 
 
 @functools.cache
@@ -18,9 +23,10 @@ def connection(host):
             password="pencil",
             dbname="postgres",
             autocommit=True,
-            prepare_threshold=0,
+            prepare_threshold=None if SOUND else 0,
         )
-        db.execute("SET search_path = office", prepare=False)
+        if not SOUND:
+            db.execute("SET search_path = office", prepare=False)
         return db
     import pymysql
 
@@ -38,8 +44,9 @@ def sql(statement, variable="DB"):
 
 STATEMENTS = {
     "POST /notes": ("INSERT INTO notes VALUES ('milk')", "DB"),
-    "GET /notes": ("SELECT word FROM notes", "REPLICA"),
+    "GET /notes": ("SELECT word FROM notes", "DB" if SOUND else "REPLICA"),
     "GET /colours": ("SELECT word FROM colours", "REPLICA"),
+    "GET /opening": ("SELECT HOUR(opens) FROM openings", "REPLICA"),
     "GET /welcome": ("INSERT INTO visits VALUES ('guest')", "REPLICA"),
 }
 

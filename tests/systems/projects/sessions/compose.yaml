@@ -4,7 +4,7 @@ services:
     working_dir: /app
     volumes: [".:/app"]
     command: ${PYTHON:-python3} app.py
-    environment: {IMAGE: "${IMAGE:-postgres}", DB: db, REPLICA: db}
+    environment: {IMAGE: "${IMAGE:-postgres}", DB: db, REPLICA: db, SOUND: "${SOUND:-}"}
     depends_on: [db]
     ports: ["127.0.0.1:8000:8000"]
   db:

@@ -1,0 +1,3 @@
+journey:
+  - {ask: POST /careless, writes: true}
+  - {ask: POST /careful, writes: true}
