@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import re
 import shlex
@@ -294,6 +295,32 @@ def test_nothing_survives_sigkill(tmp_path, on):
     while folder.exists() or any(map(is_alive, children)):
         assert time.monotonic() < deadline
         time.sleep(0.02)
+
+
+KILLED_AS_ITS_NODE_STARTS = """
+import os, signal, subprocess
+from polyarch.checking.foreign.fleet import Fleet
+from polyarch.checking.foreign.program import Program
+
+class Fatal(subprocess.Popen):
+    def __init__(self, words, **options):
+        super().__init__(words, **options)
+        if words[0].endswith("sleep"):
+            print(self.pid, flush=True)
+            os.kill(os.getpid(), signal.SIGKILL)
+
+subprocess.Popen = Fatal
+Fleet(Program.of("sleep 60"), ["n0"], traced=False).launch("n0", 0)
+"""
+
+
+def test_a_node_does_not_survive_a_kill_at_the_moment_of_its_start():
+    pid = int(subprocess.run([sys.executable, "-c", KILLED_AS_ITS_NODE_STARTS], capture_output=True).stdout)
+    deadline = time.monotonic() + 30
+    with contextlib.suppress(psutil.NoSuchProcess):
+        while is_alive(psutil.Process(pid)):
+            assert time.monotonic() < deadline
+            time.sleep(0.02)
 
 
 def is_alive(process):

@@ -99,14 +99,15 @@ class Fleet(Attachable):
         made = (
             Traced(self.program, folder, seed, self._starts)
             if self.traced
-            else Untraced(self.program, folder)
+            else Untraced(self.program, folder, self._tell_janitor)
         )
         self._processes[name] = made
-        self._tell_janitor()
         return made
 
-    def _tell_janitor(self) -> None:
-        groups = " ".join(f"-{p.group}" for p in self._processes.values() if isinstance(p, Untraced))
+    def _tell_janitor(self, *new: int) -> None:
+        """A new process reports its own group, because Polyarch may be killed while it starts."""
+        running = [process.group for process in self._processes.values() if isinstance(process, Untraced)]
+        groups = " ".join(f"-{group}" for group in [*running, *new])
         if self._janitor is not None and self._janitor.stdin is not None:
             with contextlib.suppress(BrokenPipeError):
                 self._janitor.stdin.write(f"{groups}\n".encode())

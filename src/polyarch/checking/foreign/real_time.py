@@ -7,6 +7,7 @@ import os
 import signal
 import subprocess
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 from polyarch.checking.foreign.program import Program, Step, ending
@@ -33,11 +34,12 @@ class Pace:
 class Untraced:
     """A process in real time, in a process group of its own."""
 
-    def __init__(self, program: Program, folder: Path) -> None:
+    def __init__(self, program: Program, folder: Path, announce: Callable[[int], None]) -> None:
+        """The new process calls ``announce`` with its group before it becomes the program."""
         pipe = subprocess.PIPE
         self._process = process = subprocess.Popen(
             program.words, stdin=pipe, stdout=pipe, stderr=pipe, cwd=folder, env=program.environment(folder),
-            start_new_session=True,
+            start_new_session=True, preexec_fn=lambda: announce(os.getpid()),
         )  # fmt: skip
         self.group = process.pid
         self._pipes = [file for file in (process.stdin, process.stdout, process.stderr) if file is not None]
