@@ -30,7 +30,7 @@ def order():
 app.run("0.0.0.0", 8000)
 """
 WORKER = """
-import redis
+import redis, time
 db = redis.Redis("db", retry=None, socket_timeout=None)
 
 while True:
@@ -57,7 +57,7 @@ def broken(folder, monkeypatch, on_an_empty_cart):
 
 
 def test_a_second_order_that_ends_the_worker_is_not_cleared(tmp_path, monkeypatch):
-    found = broken(tmp_path, monkeypatch, "raise ValueError('empty cart')")
+    found = broken(tmp_path, monkeypatch, "time.sleep(0.4); raise ValueError('empty cart')")
     assert found.verdict("POST /order", "twice") not in ("ok", "again"), found.text()
     assert "worker ended after the repeat (ValueError: empty cart)" in " ".join(found.text().split())
 

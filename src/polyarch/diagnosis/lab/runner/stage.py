@@ -87,6 +87,7 @@ class Stage:
         answered = [call for call, timed in request.calls.items() if timed.answered]
         if self.is_prompt:
             await awaited(self.visitor.changes.read_ahead())
+        patience = _with_time_for_each_job(patience, [sent for sent, _ in steps])
         seen = await self.visitor.settled(x, seen, quiet, patience, answered)
         seen = replace(seen, calls=numbered_like(request.calls.values(), seen.calls))
         if not seen.hit:
@@ -215,6 +216,17 @@ async def _until_the_next_look(x: Experimenter, answers: Sequence[Task]) -> None
             answer.watch(lambda _: arrival.set(None))
     with contextlib.suppress(Timeout):
         await arrival.within(LOOK)
+
+
+def _with_time_for_each_job(patience: Patience, requests: Sequence[Request]) -> Patience:
+    """An unusual job may take longer, or end its worker.  That must not be charged to the next experiment."""
+
+    def seconds(seen: Observation) -> float:
+        if any(request.usual.has_a_job_in_hand(seen) for request in requests):
+            return max(patience(seen), RETRY)
+        return patience(seen)
+
+    return seconds
 
 
 def _pause(request: Request) -> float:

@@ -7,7 +7,7 @@ import glob
 import itertools
 import statistics
 from collections import Counter
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 
 from msgspec.structs import replace
 
@@ -309,6 +309,11 @@ class Usual:
         is_accepted = any(one.accepted and one.request == self.name for one in seen.answers)
         return is_accepted and bool(late) and not late & made
 
+    def has_a_job_in_hand(self, seen: Observation) -> bool:
+        """Whether a worker has made no call since it got its latest job, although it usually does."""
+        silent = _silent_since_a_job(seen.calls) & self.workers
+        return bool(silent - _silent_since_a_job(self.calls.values()))
+
     def is_optional(self, work: Pattern | Fact) -> bool:
         """Whether it is a key that reads bring back, a counter that hands out ids, or the record of a failed
         job, whose missing work counts instead."""
@@ -402,6 +407,12 @@ def _effect(runs: list[list[Fact]], background: list[Fact], random: Collection[t
 
 def _is_vague(call: Call) -> bool:
     return " " not in call.name or call.name.endswith((" message", "()"))
+
+
+def _silent_since_a_job(calls: Iterable[Timed]) -> set[str]:
+    """The services whose latest message is a delivery to them."""
+    latest = {timed.call.caller: timed for timed in sorted(calls, key=lambda timed: timed.end)}
+    return {service for service, timed in latest.items() if not timed.asked}
 
 
 def _common_calls(samples: Sequence[Observation]) -> dict[Call, Timed]:
