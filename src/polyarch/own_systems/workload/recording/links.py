@@ -23,6 +23,8 @@ _MOMENT = re.compile(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d[\d.]* ?[\w+:-]*")
 """A form may send back the time of its row's latest change, as a lock."""
 _LOOKED_AT = 200
 """Number of earlier answers in which a value is looked for."""
+_KEPT_VALUES = 200
+"""Recent values whose places are remembered, since most requests send the same few tokens and names."""
 _MOST_PIECES = 50
 """Random pieces of one request that are looked for.  A document may have thousands."""
 _LEAD, _ROW = 80, 250
@@ -66,9 +68,10 @@ class Links:
         self._taken, self._names = {*taken, *KINDS}, dict[tuple[Exchange, str], str]()
         self._latest: dict[Slot, Link] = {}
         self._leaves = functools.cache(_paths_by_value)
+        self._known_places = functools.lru_cache(_LOOKED_AT * _KEPT_VALUES)(self._public_places)
         for at, one in enumerate(exchanges):
             earlier = exchanges[max(0, at - _LOOKED_AT) : at]
-            numbers = {slot.value for slot in self.slots[one] if _is_small(slot.value)}
+            numbers = frozenset(slot.value for slot in self.slots[one] if _is_small(slot.value))
             found = ((slot, self._link(slot, earlier, numbers)) for slot in self.slots[one])
             self.of[one] = {slot: link for slot, link in found if link}
             self.of[one] |= self._links_of_pieces(one, earlier, numbers)
@@ -106,8 +109,7 @@ class Links:
         is_text = re.search(r"\s|^(/|https?://)[\w/.:-]*(\?|$)", value) and not _MOMENT.fullmatch(value)
         if self.is_password(slot) or is_text or value == "0":
             return None
-        held = [(one, place) for one in earlier for place in self._places(one, slot, numbers)]
-        held = [(one, place) for one, place in held if self.is_public(place.where)]
+        held = [(one, place) for one in earlier for place in self._known_places(one, slot, numbers)]
         if not held:
             return self._latest.get(slot)
         sender = self.first_sent.get(value)
@@ -171,6 +173,9 @@ class Links:
         ):
             return 3, kind != "regex"
         return 2, not is_echo, not one.writes, kind != "regex", one.number, place.name == slot.name
+
+    def _public_places(self, one: Exchange, slot: Slot, numbers: Collection[str]) -> tuple[Place, ...]:
+        return tuple(place for place in self._places(one, slot, numbers) if self.is_public(place.where))
 
     def _places(self, one: Exchange, slot: Slot, numbers: Collection[str]) -> Iterator[Place]:
         value, page = slot.value, one.page
