@@ -109,6 +109,8 @@ class Links:
         is_text = re.search(r"\s|^(/|https?://)[\w/.:-]*(\?|$)", value) and not _MOMENT.fullmatch(value)
         if self.is_password(slot) or is_text or value == "0":
             return None
+        if not _is_generated(slot):
+            numbers = ()  # only tokens are sought by their rows, and other places stay remembered
         held = [(one, place) for one in earlier for place in self._known_places(one, slot, numbers)]
         if not held:
             return self._latest.get(slot)
