@@ -84,7 +84,7 @@ class Links:
         return self.privacy.is_password(slot)
 
     def _links_of_pieces(
-        self, asked: Exchange, earlier: Sequence[Exchange], numbers: Collection[str]
+        self, asked: Exchange, earlier: Sequence[Exchange], numbers: frozenset[str]
     ) -> dict[Slot, Link]:
         """The links of the random pieces whose whole values are not captured."""
         captured = "\n".join(slot.value for slot in self.of[asked])
@@ -103,14 +103,14 @@ class Links:
         """Whether these texts may be written down."""
         return all(self.privacy.mask(text) == text for text in texts)
 
-    def _link(self, slot: Slot, earlier: Sequence[Exchange], numbers: Collection[str]) -> Link | None:
+    def _link(self, slot: Slot, earlier: Sequence[Exchange], numbers: frozenset[str]) -> Link | None:
         """``numbers``: the small ones that the same request sends."""
         value = slot.value
         is_text = re.search(r"\s|^(/|https?://)[\w/.:-]*(\?|$)", value) and not _MOMENT.fullmatch(value)
         if self.is_password(slot) or is_text or value == "0":
             return None
         if not _is_generated(slot):
-            numbers = ()  # only tokens are sought by their rows, and other places stay remembered
+            numbers = frozenset()  # only tokens are sought by their rows; this keeps other places remembered
         held = [(one, place) for one in earlier for place in self._known_places(one, slot, numbers)]
         if not held:
             return self._latest.get(slot)
