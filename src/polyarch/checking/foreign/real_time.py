@@ -31,6 +31,12 @@ class Pace:
             self._zero -= ahead + _LAG
 
 
+def _prepare(announce: Callable[[int], None]) -> None:
+    """In the new process.  A fork starts the timer of the hints, whose signal would kill the program."""
+    signal.setitimer(signal.ITIMER_REAL, 0)
+    announce(os.getpid())
+
+
 class Untraced:
     """A process in real time, in a process group of its own."""
 
@@ -39,7 +45,7 @@ class Untraced:
         pipe = subprocess.PIPE
         self._process = process = subprocess.Popen(
             program.words, stdin=pipe, stdout=pipe, stderr=pipe, cwd=folder, env=program.environment(folder),
-            start_new_session=True, preexec_fn=lambda: announce(os.getpid()),
+            start_new_session=True, preexec_fn=lambda: _prepare(announce),
         )  # fmt: skip
         self.group = process.pid
         self._pipes = [file for file in (process.stdin, process.stdout, process.stderr) if file is not None]
