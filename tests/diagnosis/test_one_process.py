@@ -15,14 +15,21 @@ def cost(name, seconds):
 
 
 @pytest.mark.parametrize(
-    ("cores", "seconds"),
-    [(2.0, 0.025), (0.6, 0.045), (None, 0.045)],
-    ids=["hashing uses two cores", "the machine is busy", "it cannot be repeated"],
+    ("cores", "in_other_threads", "seconds"),
+    [(2.0, 0.0, 0.025), (0.6, 0.0, 0.045), (None, 0.0, 0.045), (None, 0.1, 0.025), (None, 0.2, 0.015)],
+    ids=[
+        "hashing uses two cores",
+        "the machine is busy",
+        "it cannot be repeated",
+        "half of its one run is in other threads",
+        "no pool of threads is unlimited",
+    ],
 )
-def test_a_login_counts_by_the_cores_that_it_was_seen_to_use(monkeypatch, cores, seconds):
+def test_a_login_counts_by_the_cores_that_it_was_seen_to_use(monkeypatch, cores, in_other_threads, seconds):
     costs = {"GET /": cost("GET /", 0.00625), "POST /login": cost("POST /login", 0.2)}
     bursts = {"GET /": measuring._Burst(1.0, True), "POST /login": cores and measuring._Burst(cores, True)}
     monkeypatch.setattr(measuring, "_burst", lambda rounds, step, program: bursts[step.name])
+    monkeypatch.setattr(measuring, "_seconds_beside", lambda *_: in_other_threads)
     rounds = SimpleNamespace(programs=["web"], late=lambda step: 0.0)
     mix = Counter({"GET /": 4, "POST /login": 1})
     measured = measuring.Measurement(costs, mix, {}, on_one_core=measuring._on_one_core(rounds, costs))

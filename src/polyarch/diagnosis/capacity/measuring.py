@@ -56,6 +56,8 @@ _CLIENTS, _BURST = 4, 1.0
 """Clients that read at once, as many as a small pool allows; and for how many seconds."""
 _ALONE = 0.75
 """A thread with more of its program's time has only helpers beside it, such as a compiler."""
+_TICK = 0.01
+"""Seconds by which the processor time of a thread may be rounded."""
 _COSTLIER, _MOST_BURSTS = 2, 3
 """A request with twice the time of any read does another kind of work.  Each burst replays the journey."""
 _ENCODINGS = "gzip, deflate"
@@ -324,6 +326,8 @@ class _Burst(NamedTuple):
     cores: float
     is_one_thread: bool
     """All threads of an interpreter with a global lock count as one."""
+    thread: int = 0
+    """The busiest."""
 
 
 def _on_one_core(rounds: _Rounds, costs: Mapping[str, Cost]) -> dict[str, dict[str, float]]:
@@ -344,13 +348,42 @@ def _on_one_core(rounds: _Rounds, costs: Mapping[str, Cost]) -> dict[str, dict[s
         if cost.mean(busiest) > _COSTLIER * read.mean(busiest) and not rounds.late(cost.step)
     ]
     costlier.sort(key=lambda kind: -costs[kind].mean(busiest))
-    bursts = {kind: _burst(rounds, costs[kind].step, busiest) for kind in costlier[:_MOST_BURSTS]}
-    return {busiest: {kind: burst.cores for kind, burst in bursts.items() if burst and burst.cores > 1}}
+    cores = {kind: _cores_for(rounds, costs[kind], busiest, burst.thread) for kind in costlier[:_MOST_BURSTS]}
+    return {busiest: {kind: used for kind, used in cores.items() if used > 1}}
+
+
+def _cores_for(rounds: _Rounds, cost: Cost, program: str, reading_thread: int) -> float:
+    """A request that cannot be repeated, such as a sign-up, shows them by its work in other threads."""
+    if burst := _burst(rounds, cost.step, program):
+        return burst.cores
+    whole = cost.mean(program)
+    aside = _seconds_beside(reading_thread, rounds, cost.step, program)
+    return whole / max(whole - aside, whole / _CLIENTS)
+
+
+def _seconds_beside(thread: int, rounds: _Rounds, step: Shown, program: str) -> float:
+    """The least that a program's other threads have computed for one request."""
+    trial = rounds.examination.trial
+    trial.perform(lambda x: rounds.play_up_to(x, step))
+    _, before = _processor_times(rounds, program)
+    if rounds.is_late or trial.perform(lambda _: rounds.send(step)) is None:
+        return 0.0
+    _, after = _processor_times(rounds, program)
+    spent = sum(seconds - before.get(other, 0.0) for other, seconds in after.items() if other != thread)
+    return max(0.0, spent - _TICK)
+
+
+def _processor_times(rounds: _Rounds, program: str) -> tuple[float, dict[int, float]]:
+    """Those of a program's first process so far: in all, and by thread."""
+    subject, running = rounds.examination.subject, rounds.examination.stage.instances.running()
+    process = next((name for name in running if service_of(name) == program), f"{program}-{steps.FIRST}")
+    usage = subject.wait(subject.sandbox.used).get(process)
+    return usage.cpu_s if usage else 0.0, thread_times(subject).get(process, {})
 
 
 def _burst(rounds: _Rounds, step: Shown, program: str) -> _Burst | None:
     """None unless each request gets the answer that was shown, as a second sign-up does not."""
-    trial, subject = rounds.examination.trial, rounds.examination.subject
+    trial = rounds.examination.trial
 
     async def client(x: Experimenter) -> bool:
         end = x.now + _BURST
@@ -365,22 +398,16 @@ def _burst(rounds: _Rounds, step: Shown, program: str) -> _Burst | None:
     async def clients(x: Experimenter) -> bool:
         return all([await task for task in [x.spawn(client(x)) for _ in range(_CLIENTS)]])
 
-    def counters() -> tuple[float, dict[int, float]]:
-        running = rounds.examination.stage.instances.running()
-        process = next((name for name in running if service_of(name) == program), f"{program}-{steps.FIRST}")
-        usage = subject.wait(subject.sandbox.used).get(process)
-        return usage.cpu_s if usage else 0.0, thread_times(subject).get(process, {})
-
     trial.perform(lambda x: rounds.play_up_to(x, step))
     if rounds.is_late:
         rounds.unmeasured.append(f"how many cores {program} can use")
         return None
     began = time.monotonic()
-    before, threads_before = counters()
+    before, threads_before = _processor_times(rounds, program)
     if not trial.perform(clients):
         return None
-    after, threads = counters()
-    most = max(
-        (seconds - threads_before.get(thread, 0.0) for thread, seconds in threads.items()), default=0.0
-    )
-    return _Burst((after - before) / (time.monotonic() - began), most > _ALONE * (after - before) > 0)
+    after, threads = _processor_times(rounds, program)
+    by_thread = {thread: seconds - threads_before.get(thread, 0.0) for thread, seconds in threads.items()}
+    busiest = max(by_thread, key=by_thread.__getitem__, default=0)
+    is_one_thread = by_thread.get(busiest, 0.0) > _ALONE * (after - before) > 0
+    return _Burst((after - before) / (time.monotonic() - began), is_one_thread, busiest)
