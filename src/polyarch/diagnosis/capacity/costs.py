@@ -35,7 +35,7 @@ class Timing(NamedTuple):
 
     def without_waking(self, extra: Mapping[str, float]) -> Timing:
         """The cost on a busy server.  ``extra``: by service, what an average request has cost more after a
-        pause than right after another.  The limits keep noise from making a plan too small."""
+        pause than beside others.  The limits keep noise from making a plan too small."""
         spent = dict(self.spent)
         for service in spent.keys() & extra.keys():
             spent[service] -= max(0.0, min(extra[service], _MOST_WAKING, spent[service] / 2))

@@ -7,10 +7,9 @@ from __future__ import annotations
 
 import functools
 import math
-import statistics
 import time
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -42,8 +41,8 @@ _COMPILING, _READS_TO_COMPILE = 240.0, 8
 """Seconds for which a JVM may compile, and how often a round then sends each read."""
 _FURTHER = 3.0
 """Quick rounds go on for so many seconds, so that one run of a compiler or a collector weighs little."""
-_UNPAUSED = 1.5
-"""Seconds in which the journey is measured as a whole."""
+_COMPARING = 1.5
+"""Seconds for which the reads are sent by one client with pauses, and then by several without."""
 _OF_THE_REST = 0.7
 """The share of the time until a deadline that the warm-up may take."""
 _READING, _MOST_READS = 0.5, 20
@@ -155,27 +154,40 @@ class _Rounds:
         while not self.is_late and x.now < began + (_MEASURING if len(rounds) < _SAMPLES else _FURTHER):
             rounds.append(await self.measured(x))
         samples = {kind: [timing for one in rounds for timing in one[kind]] for kind in self.kinds}
-        extra = await self._cost_of_waking(x, samples) if all(samples.values()) else {}
+        extra = await self._cost_of_waking(x, reads) if reads else {}
         return {kind: [one.without_waking(extra) for one in samples[kind]] or early[kind] for kind in samples}
 
-    async def _cost_of_waking(self, x: Experimenter, samples: Samples) -> dict[str, float]:
-        """The pauses between measured requests make each of them costlier than it is on a busy server.  So
-        the journey is also measured as a whole.  Returns the difference for a request, by program."""
-        wholes, began = list[Mapping[str, float]](), x.now
-        while x.now < began + _UNPAUSED:
-            await self.origin.rewind(x, self.known.start)
-            counters = await self._counters()
-            for step in self.known.steps:
-                if self.is_late or (await self.send(step) is None and step in self.usual):
-                    return {}
-                await x.sleep(self.late(step))
-            await x.sleep(_ENDING)
-            wholes.append(await self._spent_since(counters))
-        costs, extra = self.costs(samples), {}
-        for program in self.programs:
-            paused = sum(len(self.kinds[kind]) * cost.mean(program) for kind, cost in costs.items())
-            extra[program] = (paused - statistics.fmean(one[program] for one in wholes)) / len(self.usual)
-        return extra
+    async def _cost_of_waking(self, x: Experimenter, reads: Sequence[Shown]) -> dict[str, float]:
+        """A request that wakes idle cores is costlier than on a busy server.  So the reads are sent in both
+        ways, with the same data and caches.  Returns the difference for a request, by service."""
+        await self.play_up_to(x, reads[-1])
+        reads = [step for step in reads[-_SAMPLES:] if not self.is_late and await self.send(step) is not None]
+        if not reads:
+            return {}
+        alone = await self._cost_of_reading(x, reads, clients=1, pause=_ENDING)
+        busy = await self._cost_of_reading(x, reads, clients=_CLIENTS, pause=0.0)
+        return {service: alone[service] - busy[service] for service in alone.keys() & busy.keys()}
+
+    async def _cost_of_reading(
+        self, x: Experimenter, reads: Sequence[Shown], clients: int, pause: float
+    ) -> dict[str, float]:
+        """The core seconds of one request, by service; none if any has failed."""
+        answers, end = list[Response | None](), x.now + _COMPARING
+
+        async def client() -> None:
+            while x.now < end and not self.is_late:
+                for step in reads:
+                    answers.append(await self.send(step))
+                    await x.sleep(pause)
+
+        before = await self._counters()
+        for task in [x.spawn(client()) for _ in range(clients)]:
+            await task
+        await x.sleep(_ENDING)
+        spent = await self._spent_since(before)
+        if not answers or None in answers:
+            return {}
+        return {service: seconds / len(answers) for service, seconds in spent.items()}
 
     async def _counters(self) -> _Counters:
         used = await awaited(self.examination.subject.sandbox.used())
