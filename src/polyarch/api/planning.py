@@ -27,7 +27,7 @@ from polyarch.choosing.studies.plans import contestants
 from polyarch.core.redaction import redacted
 from polyarch.core.suggestions import remembering_options, shell_line, suggested
 from polyarch.diagnosis.capacity.costs import Measurement, mix_of, observed
-from polyarch.diagnosis.capacity.measuring import measure
+from polyarch.diagnosis.capacity.measuring import measure, to_be_measured
 from polyarch.diagnosis.checks.architectures.examination import ALL, MoveExamination, shown_copy
 from polyarch.diagnosis.checks.architectures.findings import some
 from polyarch.diagnosis.checks.architectures.move import all_moves
@@ -179,7 +179,7 @@ def plan(
                     raise BadUse(f"choose needs one use of your application, and {explored.advice}")
                 question, began = explored.question, time.monotonic()
             source = Source(people=showing, journey=explored.script if explored else journey)
-            with shown_copy(question, source, Scope(moves=[ALL], quick=True)) as copy:
+            with shown_copy(to_be_measured(question), source, Scope(moves=[ALL], quick=True)) as copy:
                 _refuse_a_stopped_step(copy)
                 clock = _Clock(copy, began, use)
                 clock.allow(_LEARNING)

@@ -219,3 +219,19 @@ def change(description: Description, setup: Setup, front: str) -> Description:
     if description.project is not None and setup in LOCAL_ONLY:
         raise ValueError(f"the setup {setup} needs programs of this machine, not containers: use --on local")
     return description if setup == "as-is" else SETUPS[setup](description, front)
+
+
+def compiling_early(description: Description) -> Description:
+    """The same system, whose JVMs optimise a method after an eighth of the usual calls.  Otherwise they need
+    some 100,000 requests to reach the speed of a server that has run for a while."""
+    early = (
+        "-XX:Tier4InvocationThreshold=600 -XX:Tier4MinInvocationThreshold=75 -XX:Tier4CompileThreshold=2000"
+    )
+    services = []
+    for service in description.services:
+        options = f"{early} {service.environment.get('JAVA_TOOL_OPTIONS', '')}".strip()
+        environment = service.environment | {"JAVA_TOOL_OPTIONS": options}
+        services.append(
+            service if service.what else msgspec.structs.replace(service, environment=environment)
+        )
+    return msgspec.structs.replace(description, services=tuple(services))

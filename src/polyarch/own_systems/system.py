@@ -42,7 +42,7 @@ from polyarch.own_systems.readers.detect import is_system as is_system
 from polyarch.own_systems.recognition import recognise, with_stores
 from polyarch.own_systems.sandbox.engine.consent import check_kinds
 from polyarch.own_systems.sandbox.messages import Started
-from polyarch.own_systems.setups import Setup, change, kept_for, with_replicas
+from polyarch.own_systems.setups import Setup, change, compiling_early, kept_for, with_replicas
 from polyarch.own_systems.spares import delays_in, doubled, sharing_the_project
 from polyarch.own_systems.stand_ins.records import OutsideHost, about_the_seal, attempts_in, stopped_since
 from polyarch.own_systems.versions.merging import both_versions
@@ -68,6 +68,7 @@ class OwnSystem(Architecture):
     stack_hooks = False
     clock = ""
     skips_syncs = False
+    compiles_early = False
     may_lack_a_front = False
     """Whether messages to a broker may be all that it gets."""
     gets_a_standby = False
@@ -126,6 +127,8 @@ class OwnSystem(Architecture):
         front = self.front or front_of(description)
         if self.gets_a_standby:
             description = ready_for_a_standby(description)
+        if self.compiles_early and not self.engine:  # an image's own options are not known here
+            description = compiling_early(description)
         if self.replicas:
             description = with_replicas(description, self.replicated or front, self.replicas)
         description = doubled(description, self.doubled, self.start_delay)

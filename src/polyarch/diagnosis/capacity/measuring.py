@@ -5,12 +5,14 @@ caches that it has just filled, and a program that has just started is still loa
 
 from __future__ import annotations
 
+import copy
+import dataclasses
 import functools
 import math
 import time
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from typing import NamedTuple
+from typing import NamedTuple, cast
 
 from msgspec.structs import replace
 
@@ -32,7 +34,9 @@ from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.subject import awaited
 from polyarch.diagnosis.oracle.observation import Observation
 from polyarch.diagnosis.oracle.usual.costs import service_of
+from polyarch.experiment.trial.spec import Question
 from polyarch.own_systems.sandbox.messages import Usage
+from polyarch.own_systems.system import OwnSystem
 from polyarch.own_systems.workload.recording.substitutes import with_substitutes
 
 _WARMING, _MEASURING = 60.0, 20.0
@@ -64,6 +68,13 @@ _ENCODINGS = "gzip, deflate"
 
 Samples = dict[str, list[Timing]]
 """By kind of request."""
+
+
+def to_be_measured(question: Question) -> Question:
+    """The question for a copy that warms up quickly."""
+    system = copy.copy(cast("OwnSystem", question.architecture))
+    system.compiles_early = True
+    return dataclasses.replace(question, architecture=system)
 
 
 def measure(examination: MoveExamination, deadline: float = math.inf) -> Measurement:
