@@ -9,6 +9,7 @@ import copy
 import dataclasses
 import functools
 import math
+import statistics
 import time
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -41,12 +42,12 @@ from polyarch.own_systems.workload.recording.substitutes import with_substitutes
 
 _WARMING, _MEASURING = 60.0, 20.0
 """Seconds in which rounds of each phase may begin."""
-_COMPILING, _READS_TO_COMPILE = 240.0, 8
+_COMPILING, _READS_TO_COMPILE = 240.0, 3
 """Seconds for which a JVM may compile, and how often a round then sends each read."""
 _FURTHER = 3.0
 """Quick rounds go on for so many seconds, so that one run of a compiler or a collector weighs little."""
-_COMPARING = 1.5
-"""Seconds for which the reads are sent by one client with pauses, and then by several without."""
+_UNPAUSED = 2.0
+"""Seconds for which the reads are sent as on a busy server."""
 _OF_THE_REST = 0.7
 """The share of the time until a deadline that the warm-up may take."""
 _READING, _MOST_READS = 0.5, 20
@@ -165,40 +166,35 @@ class _Rounds:
         while not self.is_late and x.now < began + (_MEASURING if len(rounds) < _SAMPLES else _FURTHER):
             rounds.append(await self.measured(x))
         samples = {kind: [timing for one in rounds for timing in one[kind]] for kind in self.kinds}
-        extra = await self._cost_of_waking(x, reads) if reads else {}
+        is_complete = reads and all(samples.values())
+        extra = await self._cost_of_waking(x, reads, self.costs(samples)) if is_complete else {}
         return {kind: [one.without_waking(extra) for one in samples[kind]] or early[kind] for kind in samples}
 
-    async def _cost_of_waking(self, x: Experimenter, reads: Sequence[Shown]) -> dict[str, float]:
-        """A request that wakes idle cores is costlier than on a busy server.  So the reads are sent in both
-        ways, with the same data and caches.  Returns the difference for a request, by service."""
+    async def _cost_of_waking(
+        self, x: Experimenter, reads: Sequence[Shown], costs: Mapping[str, Cost]
+    ) -> dict[str, float]:
+        """A measured request wakes idle cores, and is therefore costlier than on a busy server.  So several
+        clients also send the reads at once.  Returns the difference for a request, by service."""
         await self.play_up_to(x, reads[-1])
         reads = [step for step in reads[-_SAMPLES:] if not self.is_late and await self.send(step) is not None]
-        if not reads:
-            return {}
-        alone = await self._cost_of_reading(x, reads, clients=1, pause=_ENDING)
-        busy = await self._cost_of_reading(x, reads, clients=_CLIENTS, pause=0.0)
-        return {service: alone[service] - busy[service] for service in alone.keys() & busy.keys()}
-
-    async def _cost_of_reading(
-        self, x: Experimenter, reads: Sequence[Shown], clients: int, pause: float
-    ) -> dict[str, float]:
-        """The core seconds of one request, by service; none if any has failed."""
-        answers, end = list[Response | None](), x.now + _COMPARING
+        answers, end = list[Response | None](), x.now + _UNPAUSED
 
         async def client() -> None:
-            while x.now < end and not self.is_late:
+            while reads and x.now < end and not self.is_late:
                 for step in reads:
                     answers.append(await self.send(step))
-                    await x.sleep(pause)
 
         before = await self._counters()
-        for task in [x.spawn(client()) for _ in range(clients)]:
+        for task in [x.spawn(client()) for _ in range(_CLIENTS)]:
             await task
         await x.sleep(_ENDING)
-        spent = await self._spent_since(before)
         if not answers or None in answers:
             return {}
-        return {service: seconds / len(answers) for service, seconds in spent.items()}
+        extra = {}
+        for service, seconds in (await self._spent_since(before)).items():
+            paused = statistics.fmean(costs[route_of(step.name)].mean(service) for step in reads)
+            extra[service] = paused - seconds / len(answers)
+        return extra
 
     async def _counters(self) -> _Counters:
         used = await awaited(self.examination.subject.sandbox.used())
