@@ -21,6 +21,8 @@ _ID = re.compile(r"(?i:(?:^|[\W_])(?:ids?|pk|key|number|no|slug|ref|code|version
 _OF_EVERY_ANSWER = re.compile(r"content-.*|date|age|expires|server|vary|set-cookie|access-control-.*")
 _MOMENT = re.compile(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d[\d.]* ?[\w+:-]*")
 """A form may send back the time of its row's latest change, as a lock."""
+_POSITION = re.compile(r"(?<=[:.])\d+(?=\.|$)")
+"""That of a row, in a path through JSON."""
 _LOOKED_AT = 200
 """Number of earlier answers in which a value is looked for."""
 _KEPT_VALUES = 200
@@ -148,6 +150,8 @@ class Links:
         about = _stems(place.name) or _stems("".join(re.findall(r"[A-Za-z]{2,}", unquote(one.path))[-1:]))
         if kind == "regex":  # the answer links to the very address
             return 2, False, not is_echo, one.number
+        if self._is_sent_once and not is_made and _depends_on_an_order(one, place, slot.value):
+            return ()  # a fresh copy has the same number, but its list may have another order
         if wanted & about and (is_id or wants_an_id) and (is_id or is_made or slot.name == place.name):
             return 2, is_made, not is_echo, one.number
         if slot.name == place.name and wants_an_id:
@@ -278,6 +282,13 @@ def leaves_of(body: bytes) -> Iterator[tuple[str, Any]]:
                 ]
             else:
                 yield path[1:], value
+
+
+def _depends_on_an_order(answer: Exchange, place: Place, value: str) -> bool:
+    """Whether a place is in a row of a list, and other rows have other values there."""
+    column = _POSITION.sub("*", place.where)
+    leaves = leaves_of(answer.page.body)
+    return any(_POSITION.sub("*", f"json:{path}") == column and str(held) != value for path, held in leaves)
 
 
 def _places_in_address(one: Exchange, location: str, value: str) -> Iterator[Place]:
