@@ -158,15 +158,58 @@ def test_a_wrong_second_login_is_an_obstacle():
 class OneCopy(Club):
     """A book can be lent only once."""
 
+    def __init__(self, refusal):
+        super().__init__()
+        self.refusal = refusal
+
     def respond(self, request):
         if request.target.endswith("/lend") and self.db.execute("SELECT 1 FROM loans").fetchone():
-            return Response(409, b'<p class="error">It is lent.</p>', "text/html")
+            return Response(self.refusal, b'<p class="error">It is lent.</p>', "text/html")
         return super().respond(request)
 
 
-def test_a_write_that_comes_too_late_stays_for_a_race():
-    loans = [one for one in explored(OneCopy()).steps if one.path.endswith("/lend")]
-    assert [(one.sender, one.response.status) for one in loans] == [("person-1", 303), ("person-2", 409)]
+@pytest.mark.parametrize("refusal", [409, 200])
+def test_a_write_that_comes_too_late_stays_for_a_race(refusal):
+    loans = [one for one in explored(OneCopy(refusal)).steps if one.path.endswith("/lend")]
+    assert [(one.sender, one.response.status) for one in loans] == [("person-1", 303), ("person-2", refusal)]
+
+
+class Busy(Club):
+    """It refuses each loan with a redirect.  During the first, an earlier job happens to write."""
+
+    has_a_job = True
+
+    def respond(self, request):
+        if request.target == "/refused":
+            return Response(200, b'<p class="error">The library is closed.</p>', "text/html")
+        if not request.target.endswith("/lend"):
+            return super().respond(request)
+        if self.has_a_job:
+            self.db.execute("INSERT INTO fines (amount) VALUES (5)")
+            self.has_a_job = False
+        return Response(303, headers={"location": "/refused"})
+
+
+def test_late_work_does_not_turn_a_refusal_into_a_write():
+    found = explored(Busy())
+    assert not [one for one in found.steps if one.path.endswith("/lend")]
+    assert found.missed["POST /books/*/lend"] == "it was refused: The library is closed."
+
+
+class Counting(Club):
+    """A loan does nothing, and leads to a page that notes its visitor."""
+
+    def respond(self, request):
+        if request.target == "/thanks":
+            self.db.execute("INSERT INTO fines (amount) VALUES (0)")
+            return Response(200, b"<p>Thanks</p>", "text/html")
+        if request.target.endswith("/lend"):
+            return Response(303, headers={"location": "/thanks"})
+        return super().respond(request)
+
+
+def test_the_work_of_the_next_page_is_not_that_of_the_form():
+    assert not [one for one in explored(Counting()).steps if one.path.endswith("/lend") and one.changes_data]
 
 
 class Fragile(Club):

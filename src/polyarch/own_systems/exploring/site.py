@@ -252,6 +252,7 @@ class Site:
         for form in (form for form in page.forms if form.key == known.key):
             outcome = await send_form(trail, person, form, Filling(trail.values, person.account))
             if outcome.is_too_late:
+                self._repeats += 1
                 return
             break
         await trail.back_to(start)

@@ -39,9 +39,10 @@ async def submit(
     """Try a form of the page that the person has just opened."""
     start = await trail.here()
     for number in range(1, tries + 1):
-        outcome = await send_form(trail, person, form, filling)
-        if confirmation := _confirmation_in(outcome, page):
-            outcome = await send_form(trail, person, confirmation, Filling(trail.values, person.account))
+        outcome = await _send_and_confirm(trail, person, page, form, filling)
+        may_be_late_work = outcome.work and outcome.is_accepted and not outcome.has_stored_its_words
+        if may_be_late_work and await trail.back_to(start):  # that of an earlier write will not repeat
+            outcome = await _send_and_confirm(trail, person, page, form, filling)
         complaints = outcome.page.complaints(page)
         is_shown_again = outcome.status == 200 and any(one.key == form.key for one in outcome.page.forms)
         is_done = outcome.is_accepted and not (complaints and (is_shown_again or not outcome.work))
@@ -69,6 +70,15 @@ async def submit(
         else:
             break
     return Submitted(outcome, problem)
+
+
+async def _send_and_confirm(
+    trail: Trail, person: Person, page: Page, form: Form, filling: Filling
+) -> Outcome:
+    outcome = await send_form(trail, person, form, filling)
+    if confirmation := _confirmation_in(outcome, page):
+        return await send_form(trail, person, confirmation, Filling(trail.values, person.account))
+    return outcome
 
 
 def refusal(outcome: Outcome, said: str) -> str:

@@ -14,7 +14,7 @@ from polyarch.core import Request, Response
 from polyarch.own_systems.exploring import hints
 from polyarch.own_systems.exploring.addresses import are_alike, own_target, route_of
 from polyarch.own_systems.exploring.pages import Page
-from polyarch.own_systems.exploring.values import Account, Values, columns_of
+from polyarch.own_systems.exploring.values import INVENTED, Account, Values, columns_of
 from polyarch.own_systems.feeds.feed import Change
 from polyarch.own_systems.workload.recording.exchanges import Exchange
 from polyarch.own_systems.workload.sending.redirects import REDIRECTS
@@ -99,8 +99,16 @@ class Outcome:
 
     @property
     def is_too_late(self) -> bool:
-        """Whether it was refused for a reason that an earlier write may have given."""
-        return self.status in _CONFLICTS and not self.work
+        """Whether it did nothing, for a reason that an earlier write may have given.  Many forms refuse with
+        a page or a redirect."""
+        return not self.work and (self.status in _CONFLICTS or 0 < self.status < 400)
+
+    @property
+    def has_stored_its_words(self) -> bool:
+        """Whether its work is certainly its own, and not the late work of an earlier write."""
+        words = INVENTED.findall(self.exchange.body.decode(errors="replace"))
+        texts = ((change.before or "", change.after or "") for change in self.work)
+        return any(word in after and word not in before for before, after in texts for word in words)
 
     @property
     def effects(self) -> frozenset[Effect]:
@@ -182,16 +190,19 @@ class Trail:
     async def send(self, person: Person, request: Request, service: str = "") -> Outcome:
         """Send a request, and follow its redirects within the application."""
         first = last = await self._exchange(person, request, service)
+        own: list[Change] | None = None
         for _ in range(_HOPS):
             location = last.response.headers.get("location", "") if last.response.status in REDIRECTS else ""
             if not location or not (target := own_target(last.target, location)):
                 break
             is_repeated = last.response.status in (307, 308)
+            if last.writes and not is_repeated:  # what the next page changes is not the form's work
+                own = await self.copy.changes(after_a_write=True)
             request = replace(request, target=target) if is_repeated else Request("GET", target)
             last = await self._exchange(person, request, service)
-        changes = await self.copy.changes(after_a_write=first.writes)
-        work = self._work_in(changes, first)
-        self._version += bool(work or (first.writes and changes))
+        changes = await self.copy.changes(after_a_write=last.writes)
+        work = self._work_in(changes if own is None else own, first)
+        self._version += bool(work or (first.writes and (own or changes)))
         has_new_page = last.response.status == 200 and route_of(last.path) not in self._shown
         if has_new_page:
             self._shown.add(route_of(last.path))
@@ -257,14 +268,15 @@ class Trail:
         sessions = {person: person.session.copy() for person in self.people}
         return Point(len(self.steps), await self.copy.mark(), self._version, sessions)
 
-    async def back_to(self, point: Point) -> None:
-        """Undo the later requests.  If the stores cannot be rewound, those requests stay in the journey."""
+    async def back_to(self, point: Point) -> bool:
+        """Undo the later requests.  False if the stores cannot be rewound: they then stay in the journey."""
         if self._version != point.version and not await self.copy.rewind(point.mark):
-            return
+            return False
         self._version = point.version
         del self.steps[point.length :]
         for person, session in point.sessions.items():
             person.session = session.copy()
+        return True
 
 
 def _effect_of(change: Change) -> Effect:
