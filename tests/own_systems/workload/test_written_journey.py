@@ -1,5 +1,6 @@
 """A written journey does on a fresh copy what was done when it was shown."""
 
+import json
 import re
 from pathlib import Path
 from types import SimpleNamespace
@@ -48,6 +49,13 @@ def test_a_token_is_found_by_the_number_of_its_row(order):
     steps = journey(asked("GET /", page), asked("GET /drop?row=8&proof=e5f6a7b8")).steps
     again = rows(*["/drop?row=8&proof=right", "/drop?row=5&proof=wrong"][::order])
     assert sent_after(steps, again) == "/drop?row=8&proof=right"
+
+
+@pytest.mark.parametrize(("owners", "sent"), [((1, 2), "/users/2/edit"), ((2, 2), "/users/{user_id}/edit")])
+def test_a_small_number_is_not_taken_from_a_list_whose_order_may_change(owners, sent):
+    issues = json.dumps({"issues": [{"user": {"id": owner}} for owner in owners]})
+    steps = journey(asked("GET /issues", issues), asked("POST /users/2/edit")).steps
+    assert steps[1]["ask"] == f"POST {sent}"
 
 
 def test_a_row_without_a_number_is_found_by_its_place():
@@ -117,11 +125,11 @@ def test_only_new_passwords_are_made_up_and_their_refusal_is_noticed():
 
 def test_a_link_that_no_longer_writes_is_a_gap():
     seen = SimpleNamespace(answers=[SimpleNamespace(accepted=False)], gap="")
-    shown = SimpleNamespace(name="GET /drop", is_read=True, response=Response(403), seen=seen)
+    shown = SimpleNamespace(name="GET /drop", person="", is_read=True, response=Response(403), seen=seen)
     played = Played(step_of({"ask": "GET /drop", "writes": True}, set(), Path()), [shown], "gets 403")
-    assert Playing.problems(SimpleNamespace(steps=[played], kept_back={})) == {
-        "GET /drop": "step 1 of the journey gets 403"
-    }
+    playing = object.__new__(Playing)
+    playing.steps, playing.kept_back = [played], {}
+    assert playing.problems() == {"GET /drop": "step 1 of the journey gets 403"}
 
 
 def test_pages_and_refusals_remain_but_a_poll_does_only_once_between_writes():

@@ -7,7 +7,6 @@ from collections.abc import Collection, Iterator, Sequence
 
 from msgspec.structs import replace
 
-from polyarch.core.redaction import redacted
 from polyarch.diagnosis.engine.scope import Scope
 from polyarch.diagnosis.findings.record import Diagnosis, Part, Reached
 from polyarch.diagnosis.findings.request_names import route_of
@@ -86,9 +85,9 @@ def _part(subject: Subject, name: str) -> Part:
 
 def _dropped(lab: JourneyLab, routes: Collection[str]) -> Iterator[tuple[str, str]]:
     """The steps that have failed without any fault, and whose routes the table of writes lacks."""
-    for number, played in enumerate(lab.playing.steps, 1):
-        if played.problem and route_of(played.shown.name) not in routes:
-            yield played.shown.name, redacted(f"step {number} of the journey {played.problem}")
+    for played, why in lab.playing.failures():
+        if route_of(played.shown.name) not in routes:
+            yield played.shown.name, why
     working = {step.name for step in lab.journey.shown if step.seen.answers[0].accepted}
     for step in lab.journey.shown:
         is_known = step.name in working or route_of(step.name) in routes

@@ -67,7 +67,8 @@ async def ask_when_ready(step: Operation, client: Any, *, is_first: bool, waits:
         try:
             answer: Answer = await client.ask(*request, {**how, "patience": FOR_A_REQUEST})
         except Failure as failure:
-            problem = f"fails: {failure.code} {failure.detail}"
+            code = "" if failure.code in ("no-capture", "unexpected-value") else f"{failure.code} "
+            problem = f"fails: {code}{failure.detail}"
             is_answer = failure.code.startswith(("http-2", "http-3", "http-4", "no-capture"))
             may_be_early = (reads and not is_first) if is_answer else (is_first or reads or failure.definite)
         else:

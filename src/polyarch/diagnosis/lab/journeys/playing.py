@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
@@ -19,6 +19,7 @@ from polyarch.diagnosis.lab.runner.draws import draws, varies, with_variants
 from polyarch.diagnosis.lab.runner.learning import name_of, names_a_write
 from polyarch.diagnosis.lab.runner.stopped import reason_and_cure
 from polyarch.own_systems.workload.secrets import SECRET, secrets_for
+from polyarch.own_systems.workload.sending.logins import asks_for_a_password
 from polyarch.own_systems.workload.sending.player import Player
 from polyarch.own_systems.workload.setup import ask_when_ready, perform
 from polyarch.own_systems.workload.visits import Manner, Script, Step, label
@@ -52,6 +53,15 @@ class Played(NamedTuple):
         if self.step.writes and not (self.has_written or self.failure or is_a_page):
             return f"gets {self.shown.response.status}, and changes no data"
         return self.failure
+
+    @property
+    def is_a_login(self) -> bool:
+        return not self.shown.is_read and self.shown.is_login
+
+    @property
+    def is_turned_away(self) -> bool:
+        """Whether a login has failed, or has led to a form for a password again."""
+        return bool(self.problem) or asks_for_a_password(self.sent[-1].response)
 
 
 class Playing:
@@ -102,10 +112,25 @@ class Playing:
     def problems(self) -> dict[str, str]:
         """By request: how a write of the journey has failed to do what it did when it was recorded."""
         return self.kept_back | {
-            one.shown.name: redacted(f"step {number} of the journey {one.problem}")
-            for number, one in enumerate(self.steps, 1)
-            if one.problem and not one.has_written and (one.step.writes or not one.shown.is_read)
+            one.shown.name: why
+            for one, why in self.failures()
+            if not one.has_written and (one.step.writes or not one.shown.is_read)
         }
+
+    def failures(self) -> Iterator[tuple[Played, str]]:
+        """The steps that have failed, each with the reason.  After a refused login, that is the reason."""
+        refused_logins: dict[str, int] = {}
+        for number, one in enumerate(self.steps, 1):
+            person = one.shown.person
+            if one.is_a_login and one.is_turned_away:
+                refused_logins[person] = number
+            elif one.is_a_login or (one.step.writes and one.has_written):
+                refused_logins.pop(person, None)
+            if one.problem and refused_logins.get(person, number) < number:
+                login = f"the login in step {refused_logins[person]} of the journey"
+                yield one, f"{login} was refused; check its user and its password"
+            elif one.problem:
+                yield one, redacted(f"step {number} of the journey {one.problem}")
 
     @property
     def _follows_an_installer(self) -> bool:

@@ -29,7 +29,12 @@ _PAUSE = 0.5
 
 def is_login_page(path: str, response: Response) -> bool:
     """Whether a redirect has led to a login."""
-    return bool(LOGIN.search(path) or _PASSWORD.search(response.body))
+    return bool(LOGIN.search(path) or asks_for_a_password(response))
+
+
+def asks_for_a_password(response: Response) -> bool:
+    """Whether a page has a field for one."""
+    return bool(_PASSWORD.search(response.body))
 
 
 def wants_login(response: Response) -> bool:
