@@ -51,7 +51,8 @@ def test_the_saved_journey_replays_elsewhere_and_the_answer_says_what_it_reached
     found = pa.break_(file, on="local", fault_kinds="race", time_limit=0.1)
     assert shown.read_text() == "an earlier recording"
     assert {table for table, writes in found.reached.tables.items() if not writes} == {"fines"}
-    assert "of 5 tables. Not reached: fines, " in reach_sentences(found)[0]
+    left = f"fines, as well as {len(found.reached.missed)} known requests"
+    assert f"of 5 tables. Not reached: {left}." in reach_sentences(found)[0]
     assert "Not reached: /books/*/like (only a script sends it)." in unreached_sentences(found)
 
     shutil.move(tmp_path / ".polyarch/explored.yaml", tmp_path / "polyarch.yaml")
@@ -86,6 +87,32 @@ def test_it_goes_on_in_the_session_of_a_journey(tmp_path):
     assert found.reached.writes[0] == "POST /signup"
     assert found.reached.tables["loans"]
     assert "sunflower" not in saved
+
+
+@pytest.mark.slow
+@pytest.mark.local
+@pytest.mark.usefixtures("namespaces")
+def test_a_refused_login_is_the_reason_why_later_steps_fail(tmp_path):
+    journey = [
+        "POST /login username=ada&password=outdated",
+        {"ask": "GET /books/new", "capture": {"year": "regex:name=(published)"}},
+        {"ask": "POST /books/new title=Herons&published=1999", "writes": True},
+    ]
+    found = pa.break_(project(tmp_path, yaml.safe_dump({"journey": journey})), on="local")
+    reason = "the login in step 1 of the journey was refused; check its user and its password"
+    assert (found.exit_code, found.dropped["GET /books/new"]) == (3, reason)
+    assert [gap for gap in found.calls.gaps if gap.request == "POST /books/new" and reason in gap.reason]
+
+
+def test_steps_name_the_users_own_variable_for_a_password(tmp_path, monkeypatch):
+    monkeypatch.setenv("STAFF_PASSWORD", "sunflower")
+    exploring = Exploring(question(project(tmp_path, 'login: {user: ada, password: "{env:STAFF_PASSWORD}"}')))
+    headers = {"content-type": "application/x-www-form-urlencoded"}
+    exploring.exploration.steps = [
+        Exchange("POST", "/login", headers, b"user=ada&password=sunflower", Response(200))
+    ]
+    assert exploring.keep()[0]["ask"] == "POST /login user=ada&password={env:STAFF_PASSWORD}"
+    assert not (tmp_path / ".polyarch/secrets.env").exists()
 
 
 def test_outside_hosts_stay_sealed_with_resend(tmp_path):

@@ -31,7 +31,10 @@ def reach_sentences(found: Diagnosis) -> list[str]:
     which = f", which {' and '.join(clauses)}" if clauses else ""
     sentences = [f"Tested {counted(len(tested), 'kind')} of write{which}."]
     unwritten = [table for table, writes in reached.tables.items() if not writes]
-    if left := [*unwritten, *reached.missed]:
+    if unwritten and reached.missed:
+        requests = counted(len(reached.missed), "known request")
+        sentences.append(f"Not reached: {_some(unwritten)}, as well as {requests}.")
+    elif left := unwritten or [*reached.missed]:
         sentences.append(f"Not reached: {_some(left)}.")
     return [" ".join(sentences)]
 
@@ -44,9 +47,9 @@ def unreached_sentences(found: Diagnosis) -> list[str]:
     tested, by_reason = _tested_writes(found, reached), dict[str, list[str]]()
     for table, writes in reached.tables.items():
         if not writes:
-            by_reason.setdefault("no request of the journey changes these tables", []).append(table)
+            by_reason.setdefault("no request of the journey writes there", []).append(table)
         elif not any(write in tested for write in writes):
-            by_reason.setdefault("the writes to these tables were not tested", []).append(table)
+            by_reason.setdefault("the journey writes there, but that was not tested", []).append(table)
     for name, reason in reached.missed.items():
         by_reason.setdefault(reason.rstrip("."), []).append(name)
     sentences = [f"Not reached: {', '.join(names)} ({reason})." for reason, names in by_reason.items()]
