@@ -183,6 +183,8 @@ class Showing:
         self.notes += [f"At the port of {name or front}, {what}" for name, what in ports.obstacles]
         self.dropped = {name or front: what for name, what in ports.obstacles}
         self.dropped |= dict.fromkeys(ports.unanswered, "it got a stream or no answer")
+        for name, what in relay.unrecorded.items():
+            self.dropped[redacted(name)] = f"it is {what}, whose messages are no steps of the journey"
         if not relay.exchanges:
             for end in await subject.sandbox.ended():
                 if end.status:
@@ -201,8 +203,6 @@ class Showing:
             self.notes.append(
                 f"These got a stream or no answer, and are not tested: {', '.join(ports.unanswered)}"
             )
-        if relay.has_sockets:
-            self.notes.append("Messages on WebSockets were not recorded")
         if any(one.response.status >= 500 for one in relay.exchanges):
             self.error = await error_since(subject, before)
 
@@ -238,7 +238,13 @@ class Showing:
         """What was shown, as steps.  From now on, its secrets are masked."""
         setup = cast("Requests", self.question.job).setup
         captured = [name for step in setup.steps for name in step.capture]
-        return WrittenJourney(self.recorded(), captured, stored_in(self.project), uploads)
+        return WrittenJourney(self.recorded(), captured, self._variables(), uploads)
+
+    def _variables(self) -> dict[str, str]:
+        """Those in the project's files, and those that its settings take from the environment."""
+        settings = self.project / FILE
+        named = SECRET.findall(COMPOSE.text(settings)) if settings.is_file() else []
+        return stored_in(self.project) | {name: os.environ[name] for name in named if name in os.environ}
 
     def keep(self) -> list[dict[str, Any]]:
         """Save the settings with this journey where only the user can read them, and Git ignores them."""

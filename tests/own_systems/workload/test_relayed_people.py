@@ -36,6 +36,28 @@ def test_a_cookie_that_an_image_renews_makes_no_new_person():
     assert [step["user"] for step in steps] == ["person-1", "person-2", "person-1", "person-2"]
 
 
+def test_a_socket_and_a_stream_are_named_without_their_tokens():
+    async def serve(request):
+        if "upgrade" not in request.headers:
+            return web.Response(text="data: 1\n\n", content_type="text/event-stream")
+        await (socket := web.WebSocketResponse()).prepare(request)
+        await socket.close()
+        return socket
+
+    async def record():
+        await (server := web.ServerRunner(web.Server(serve))).setup()
+        await web.TCPSite(server, "127.0.0.1", 0).start()
+        await (relay := Relay({"": Door(server.addresses[0][1])})).open()
+        async with aiohttp.ClientSession(relay.addresses[""]) as browser:
+            await (await browser.get("/events")).read()
+            await (await browser.ws_connect("/chat/9f8e7d6c5b4a39281706f5e4d3c2b1a0")).close()
+        await relay.close()
+        await server.cleanup()
+        return relay.unrecorded
+
+    assert asyncio.run(record()) == {"GET /events": "an event stream", "WS /chat/*": "a WebSocket"}
+
+
 @pytest.mark.parametrize(
     ("asked", "answered", "status"),
     [(b"X: a\0b", b"X: a", b"400"), (b"X\0: a", b"X: a", b"400"), (b"X: a", b"X: a\x01b", b"502")],

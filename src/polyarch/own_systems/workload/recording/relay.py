@@ -17,6 +17,7 @@ from aiohttp import web
 from aiohttp.http import HttpProcessingError
 
 from polyarch.core import Failure, Request, Response
+from polyarch.core.random_text import random_parts
 from polyarch.own_systems.workload.recording.exchanges import Exchange
 from polyarch.own_systems.workload.recording.people import People
 from polyarch.own_systems.workload.recording.renewals import Renewals
@@ -66,6 +67,10 @@ def _moved_text(text: str, ports: Mapping[int, int]) -> str:
     return _moved(text.encode(errors="surrogateescape"), ports).decode(errors="replace")
 
 
+def _without_tokens(path: str) -> str:
+    return "/".join("*" if random_parts(part) else part for part in path.split("/"))
+
+
 class Relay:
     """A port on loopback for each service that users talk to."""
 
@@ -76,7 +81,9 @@ class Relay:
         """Whether an asset is watched too."""
         self.addresses: dict[str, str] = {}
         self.exchanges: list[Exchange] = []
-        self.is_full = self.has_sockets = False
+        self.is_full = False
+        self.unrecorded: dict[str, str] = {}
+        """The WebSockets and event streams that have passed, each with what it is."""
         self._runners: list[web.AppRunner] = []
         self._handlers: set[asyncio.Task[object]] = set()
         """Those of streams outlive their browser, and the server forgets them."""
@@ -164,6 +171,7 @@ class Relay:
             if not _OF_THE_HOP.fullmatch(name) and name != "content-encoding"
         ]
         if answer.content_type == EVENTS:
+            self.unrecorded[f"{asked.method} {_without_tokens(asked.path)}"] = "an event stream"
             stream = web.StreamResponse(status=answer.status, headers=shown)
             await stream.prepare(request)
             with contextlib.suppress(aiohttp.ClientError, OSError):
@@ -181,11 +189,11 @@ class Relay:
 
     async def _socket(self, door: Door, asked: Exchange, request: web.Request) -> web.StreamResponse:
         """Pass a WebSocket's messages on, without recording them."""
-        self.has_sockets = True
         protocols = re.findall(r"[^,\s]+", request.headers.get("sec-websocket-protocol", ""))
         async with door.client(door.host).ws_connect(
             door.url(asked.target), headers=asked.headers, protocols=protocols
         ) as inner:
+            self.unrecorded[f"{SOCKET} {_without_tokens(asked.path)}"] = "a WebSocket"
             outer = web.WebSocketResponse(protocols=[inner.protocol] if inner.protocol else [])
             await outer.prepare(request)
             message = Exchange(SOCKET, asked.path, {}, b"", Response(0), asked.service)
