@@ -24,8 +24,12 @@ def finding(
     service = service or (call.caller if call else differences[0].step.service)
     if differences and _shows_other_numbers(differences[0]):
         advice += f" If this page is about its own process, set ignore: [{pages[0]}] in polyarch.yaml."
-    if pages[1:]:
-        evidence += f" A difference also showed in {some(pages[1:])}."
+    further = {one.step.name: one for one in differences if one.step.name != pages[0]}
+    of_rows = [one for one in further.values() if one.rows and not one.page][: _NAMED - 1]
+    for difference in of_rows:  # each may be another piece of lost work
+        evidence += f" {further.pop(difference.step.name).clause}."
+    if further:
+        evidence += f" A difference also showed in {some(further)}."
     return Finding(
         kind=kind, part=service, service=service, fault="", cause=cause, severity=severity, title=title,
         evidence=evidence, advice=advice, repeat="", request=pages[0] if pages else "", pages=pages,

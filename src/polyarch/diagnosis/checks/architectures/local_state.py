@@ -10,6 +10,7 @@ import posixpath
 from collections.abc import Callable, Collection, Sequence
 from typing import NamedTuple
 
+from polyarch.core.redaction import redacted
 from polyarch.diagnosis.checks.architectures.findings import finding, some
 from polyarch.diagnosis.checks.architectures.plays import distinct, probe, rule_out_chance
 from polyarch.diagnosis.checks.architectures.unchanged import Difference, Unchanged
@@ -61,8 +62,8 @@ _WORDS = {
     ),
     Cause.FILES: (
         "Files lie {where}",
-        "The first instance answers as usual even after a restart, so it needs its own files {where}, "
-        "which are in no volume.",
+        "The first instance answers as usual even after a restart, so it needs its own files {where}"
+        "{such_as}. They are in no volume.",
         _SHARE_FILES,
     ),
     Cause.LOGINS: (
@@ -111,8 +112,9 @@ def explain(
             if group[_TRIES:]:
                 yield Withhold(f"{group[_TRIES].usual.step.name} differed once, and was not repeated")
     where = f"in {some(sorted(map(posixpath.dirname, files)))}" if files else "on one disk"
+    such_as = f", such as {redacted(posixpath.basename(min(files)))}" if files else ""
     for cause, differences in found.items():
-        title, reason, advice = (text.format(where=where) for text in _WORDS[cause])
+        title, reason, advice = (text.format(where=where, such_as=such_as) for text in _WORDS[cause])
         evidence = f"{place}, {differences[0].clause}. {reason}"
         yield Report(finding(differences, cause=cause.value, title=title, evidence=evidence, advice=advice))
     affected = [difference.step for differences in found.values() for difference in differences]

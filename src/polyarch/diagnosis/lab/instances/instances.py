@@ -8,7 +8,7 @@ import os
 import re
 import signal
 from collections import Counter
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 
 from polyarch.diagnosis.lab.instances.steps import BOTH, FIRST, NoStart
 from polyarch.diagnosis.lab.subject import Subject
@@ -126,16 +126,21 @@ class Instances:
             self._installed[process] = {*await self.operations.own_files(process)}
 
     async def files_of_the_first(self) -> list[str]:
-        """Those of all programs."""
-        return [path for name in self.doubled for path in await self.files_of(f"{name}-{FIRST}")]
+        """Those of all programs.  If no request has written any, those of their first start."""
+        processes = [f"{name}-{FIRST}" for name in self.doubled]
+        new = [path for process in processes for path in await self.files_of(process)]
+        installed = self._data_among(path for process in processes for path in self._installed[process])
+        return new or sorted(filter(_is_made_by_a_program, installed))
 
     async def files_of(self, process: str) -> list[str]:
-        """Those since its installation.  Rewinding deals with the folder of the project."""
+        """Those since its installation."""
+        files = await self.operations.own_files(process)
+        return self._data_among(path for path in files if path not in self._installed[process])
+
+    def _data_among(self, files: Iterable[str]) -> list[str]:
+        """Rewinding deals with the folder of the project."""
         elsewhere = f"{self.subject.description.root}/"
-        new = (
-            path for path in await self.operations.own_files(process) if path not in self._installed[process]
-        )
-        return [path for path in new if not path.startswith(elsewhere) and not NO_DATA.search(path)]
+        return [path for path in files if not path.startswith(elsewhere) and not NO_DATA.search(path)]
 
     async def clean(self, process: str) -> None:
         """Remove what an ended process has written outside its volumes."""
@@ -156,3 +161,8 @@ class Instances:
         if status:
             self.left_over += [path for path in await self.files_of(process) if path in files]
             self._installed[process] |= {*self.left_over}
+
+
+def _is_made_by_a_program(path: str) -> bool:
+    """A service also gets files of this machine, and some of Polyarch's."""
+    return not os.path.exists(path) and "/.polyarch" not in path

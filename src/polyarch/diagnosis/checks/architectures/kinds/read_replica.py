@@ -19,8 +19,11 @@ from polyarch.diagnosis.lab.instances.steps import Attach, CannotTry, Detach, Op
 from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.lab.stores import counted
+from polyarch.diagnosis.oracle.aims import Call
+from polyarch.runtimes.links.call_names import may_write
 
 Differences = dict[Shown, Difference]
+
 _AFTER_A_WRITE = "After a write, let its author read from the primary until the standby has caught up."
 _WORDS: dict[str, tuple[Severity, str, str]] = {
     "fails-without-lag": (
@@ -105,7 +108,8 @@ class _Lag:
     def _finding(self, cause: str, differences: Sequence[Difference]) -> Finding:
         (severity, title, advice), first = _WORDS[cause], differences[0]
         write = self.write_before(first.step)
-        if not first.page and not first.rows:
+        refused = self._refused_write(first.step) if cause == "primary-always" else None
+        if refused or not (first.page or first.rows):
             evidence = f"{first.step.name} writes to {self.replica.store}, which a standby refuses."
         elif cause in ("fails-without-lag", "primary-always") or write is None:
             evidence = f"With a standby that has all earlier writes, {first.clause}."
@@ -113,8 +117,12 @@ class _Lag:
             evidence = f"While the standby lags behind {write.name}, {first.clause}. Without lag, it works."
         return finding(
             differences, cause=cause, title=title, evidence=evidence, advice=advice, severity=severity,
-            kind="down" if severity == "error" else "risk",
+            kind="down" if severity == "error" else "risk", call=refused,
         )  # fmt: skip
+
+    def _refused_write(self, page: Shown) -> Call | None:
+        calls = (call for call in page.calls if call.callee == self.replica.store and may_write(call.name))
+        return next(calls, None) if self.changes_rows(page) else None
 
 
 class _Routed(_Lag):
