@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from polyarch.core import Response
 from polyarch.diagnosis.lab.journeys import visible
 from polyarch.diagnosis.lab.journeys.visible import page_of
-from polyarch.diagnosis.oracle.checkers.pages import Readings, is_stale, page_differences
+from polyarch.diagnosis.oracle.checkers.pages import Readings, is_stale, page_difference, page_differences
 from polyarch.diagnosis.oracle.observation import Observation, Page
 
 
@@ -39,6 +39,42 @@ def test_only_visible_and_steady_content_is_compared(first, second, seen, words)
     assert [(difference.missing, difference.surplus) for difference in found] == ([words] if words else [])
 
 
+@pytest.mark.parametrize(
+    ("row", "around"),
+    [
+        ('{{"name": "{}", "role": "{}"}}', "[{}, {}]"),
+        ('"{}": {{"role": "{}"}}', "{{{}, {}}}"),
+        ("<tr><td>{}<td>{}", "<table>{}{}</table>"),
+        ("<div><div>{}</div><br><div>{}</div></div>", "<p>Members</p>{}{}"),
+    ],
+)
+def test_rows_may_change_places_but_their_values_may_not(row, around):
+    def members(*pairs):
+        return run(around.format(*(row.format(*pair.split()) for pair in pairs)))
+
+    usual = [members("ada admin", "bob guest")]
+    assert page_differences(usual, members("bob guest", "ada admin")) == []
+    [difference] = page_differences(usual, members("ada guest", "bob admin"))
+    assert difference.sentence == "Afterwards GET / shows something else than usual."
+
+
+@pytest.mark.parametrize(
+    ("usual", "seen", "minutes", "differs"),
+    [
+        ("09:30", "14:00", 30, True),
+        ("14:00", "14:15", 1, True),
+        ("14:00", "14:15", 20, False),
+        ("12:59", "1:01", 0, False),
+        ("2027-01-05T23:59:58.120Z", "2027-01-05T00:00:01.004Z", 0, False),
+        ("09:30 10:00", "09:30 10:02", 0, False),
+        ("09:30 10:00", "09:45 10:02", 0, True),
+    ],
+)
+def test_a_time_may_move_only_as_far_as_the_clock_has(usual, seen, minutes, differs):
+    sample, page = (run(text).pages[0] for text in (usual, seen))
+    assert bool(page_difference([sample], replace(page, age=60.0 * minutes))) == differs
+
+
 def test_a_redirect_may_have_a_new_id_but_must_lead_to_the_same_page():
     usual = [run(status=302, location=f"/orders/{key}") for key in "ab"]
     assert page_differences(usual, run(status=302, location="/orders/c")) == []
@@ -59,7 +95,7 @@ def test_the_runs_of_a_large_page_share_its_words(token, bytes_per_word):
     try:
         runs = [run(token.format(number) + rows) for number in range(10)]
         visible._content.cache_clear()
-        visible._words.cache_clear()
+        visible._text.cache_clear()
         kept, _ = tracemalloc.get_traced_memory()
     finally:
         tracemalloc.stop()

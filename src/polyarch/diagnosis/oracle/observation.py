@@ -105,6 +105,10 @@ class Page(Record, frozen=True, omit_defaults=True):
     offers: frozenset[str] = frozenset()
     """The values among which it lets its reader choose."""
     is_accepted: bool = True
+    elements: bytes = b""
+    """Where each element or object begins and ends among the words, as an ``array`` of the type ``I``."""
+    age: float = 0.0
+    """The seconds since the journey began."""
 
 
 class Recovery(Record, frozen=True, omit_defaults=True):

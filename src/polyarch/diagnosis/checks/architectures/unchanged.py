@@ -15,6 +15,7 @@ from polyarch.diagnosis.lab.runner.plans import Patience, no_patience
 from polyarch.diagnosis.lab.runner.visits import QUIET
 from polyarch.diagnosis.oracle.aims import Call
 from polyarch.diagnosis.oracle.checkers.pages import PageDifference, page_difference
+from polyarch.diagnosis.oracle.checkers.times_of_day import TIME_OF_DAY
 from polyarch.diagnosis.oracle.checkers.wording import name_of, shown, told
 from polyarch.diagnosis.oracle.observation import Context, Observation
 from polyarch.diagnosis.oracle.passages import Passage
@@ -193,6 +194,8 @@ def page_clause(found: PageDifference) -> str:
         return "gets no answer"
     if found.page.status != found.usual.status:
         return f"answers {found.page.status} instead of {found.usual.status}"
+    if found.is_rearranged:
+        return "shows its values in other places"
     if not found.missing and not found.surplus:
         return "redirects elsewhere"
     missing, surplus = _quoted(found.missing), _quoted(found.surplus)
@@ -209,6 +212,6 @@ def _quoted(words: Iterable[str]) -> str:
     for word in words:
         field, _, value = word.rpartition("=")
         is_a_number = len(value) < 6 and value.replace(".", "", 1).isdecimal()
-        if shown(field, float(value) if is_a_number else value):
+        if TIME_OF_DAY.fullmatch(value) or shown(field, float(value) if is_a_number else value):
             harmless.append(word if field.isidentifier() and is_a_number else value)
     return f'"{" ".join(harmless[:_QUOTED])}"' if harmless else ""

@@ -13,13 +13,11 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapp
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from msgspec.structs import replace
-
 from polyarch.core import Failure, Response
 from polyarch.diagnosis.lab.instances.stage import MoveStage
 from polyarch.diagnosis.lab.instances.steps import FIRST, SECOND
 from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.journeys.visible import embedded_words, page_of
+from polyarch.diagnosis.lab.journeys.visible import with_embedded_json
 from polyarch.diagnosis.lab.steps import Step
 from polyarch.diagnosis.oracle.checkers.pages import PageDifference, page_difference
 from polyarch.diagnosis.oracle.observation import Page
@@ -254,8 +252,7 @@ class Failures:
             return Response(0)
 
     def _page(self, step: Shown, response: Response) -> Page:
-        page = page_of(step.name, step.person, response)
-        return replace(page, is_accepted=step.accepts(response), words=page.words + embedded_words(response))
+        return with_embedded_json(step.page(response), response)
 
 
 def _is_an_error(page: Page) -> bool:

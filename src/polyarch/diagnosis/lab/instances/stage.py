@@ -13,7 +13,7 @@ from polyarch.diagnosis.lab.instances.clock import Clock
 from polyarch.diagnosis.lab.instances.instances import Instances
 from polyarch.diagnosis.lab.journeys.rewinding import Rewound
 from polyarch.diagnosis.lab.journeys.shown import Shown, State
-from polyarch.diagnosis.lab.journeys.visible import embedded_words, page_of, shared
+from polyarch.diagnosis.lab.journeys.visible import shared, with_embedded_json
 from polyarch.diagnosis.lab.runner.visits import LOOK, QUIET
 from polyarch.diagnosis.lab.subject import awaited
 from polyarch.diagnosis.oracle.aims import Call
@@ -77,8 +77,7 @@ class MoveStage:
             seen = replace(seen, calls=tuple(timed for timed in seen.calls if not timed.struck))
         if not order.is_aside and (answer.accepted or response.status == step.response.status):
             self.origin.substitutes |= self.substitutes(step.response, response)
-        page = replace(page_of(step.name, step.person, response), is_accepted=answer.accepted)
-        page = replace(page, words=page.words + embedded_words(response))
+        page = with_embedded_json(step.page(response), response)
         refusals = tuple(
             (Call(step.name, point.caller, point.callee, point.name, point.occurrence), text)
             for point, text in visitor.refusals

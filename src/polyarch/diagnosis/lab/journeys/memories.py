@@ -5,7 +5,6 @@ from __future__ import annotations
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.lab.journeys.rewinding import Rewound
 from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.journeys.visible import page_of
 from polyarch.diagnosis.lab.subject import awaited
 from polyarch.diagnosis.oracle.checkers.pages import Readings
 from polyarch.diagnosis.oracle.observation import Page
@@ -18,7 +17,7 @@ async def read_around(x: Experimenter, origin: Rewound, write: Shown, page: Show
     """None if either request fails after a restart, as it does when sessions are in memory."""
 
     async def read() -> Page:
-        return page_of(page.name, page.person, await origin.repeat(x, page))
+        return page.page(await origin.repeat(x, page))
 
     try:
         await origin.rewind(x, write.before)

@@ -17,7 +17,6 @@ from polyarch.diagnosis.lab.journeys.health import Health
 from polyarch.diagnosis.lab.journeys.read_backs import Reader
 from polyarch.diagnosis.lab.journeys.selection import changes_the_schema, is_lasting_write
 from polyarch.diagnosis.lab.journeys.shown import Reset, Shown, State
-from polyarch.diagnosis.lab.journeys.visible import page_of
 from polyarch.diagnosis.lab.journeys.watching import Watcher
 from polyarch.diagnosis.lab.runner.changes import Unreadable
 from polyarch.diagnosis.lab.runner.lasting_faults import RETRY
@@ -408,9 +407,7 @@ class Rewound:
                 response = await self._with_tokens(valid, step) or response
             if await self.visitor.stopped_gap():  # the seal has changed this page, and not the experiment
                 return seen
-            pages.append(
-                replace(page_of(step.name, step.person, response), is_accepted=step.accepts(response))
-            )
+            pages.append(step.page(response))
             if step.is_a_page and response.status >= 500:
                 failing.append(Answer(step.name, "error", str(response.status)))
         return replace(seen, pages=tuple(pages), failing=tuple(failing))

@@ -53,6 +53,7 @@ def writes_of(journey: Journey) -> list[Shown]:
                 continue
         kinds.setdefault((_kind_of(one, names), operation_of(one)), one)
         names |= _names_given_by(one)
+    _find_forerunners(journey.shown)
     _name_apart([*kinds.values()])
     for number, one in enumerate(kinds.values()):
         if number >= MOST_KINDS:
@@ -60,6 +61,19 @@ def writes_of(journey: Journey) -> list[Shown]:
             one.cure = "Show the others in another run."
         one.untested = one.untested or one.seen.gap
     return [*kinds.values()]
+
+
+def _find_forerunners(steps: Sequence[Shown]) -> None:
+    """A form may refuse the last seat with a page or a redirect, so only the rows tell of the refusal."""
+    latest: dict[object, Shown] = {}
+    for step in steps:
+        if step.is_read:
+            continue
+        kind = route_of(step.name), label_of(step)
+        if work_of(step):
+            latest[kind] = step
+        else:
+            step.forerunner = latest.get(kind)
 
 
 def _effects_of(step: Shown) -> set[object]:

@@ -17,12 +17,13 @@ from polyarch.core import Request as HttpRequest
 from polyarch.core import Response
 from polyarch.core.random_text import random_parts
 from polyarch.core.redaction import redacted, redacted_setting
+from polyarch.diagnosis.lab.journeys.visible import page_of
 from polyarch.diagnosis.lab.runner.learning import Request, Route
 from polyarch.diagnosis.lab.runner.visits import Visitor
 from polyarch.diagnosis.oracle import hints
 from polyarch.diagnosis.oracle.checkers.promises import Form
 from polyarch.diagnosis.oracle.checkers.sequences import stored_values
-from polyarch.diagnosis.oracle.observation import Observation
+from polyarch.diagnosis.oracle.observation import Observation, Page
 from polyarch.diagnosis.oracle.usual.facts import Place
 from polyarch.diagnosis.oracle.usual.sent import is_write
 from polyarch.own_systems.workload.recording.exchanges import Exchange
@@ -230,6 +231,11 @@ class Shown(Request):
         """Whether anything was written between its answer and the next request."""
         return any(is_write(one) and one.begin > self.seen.answers[0].seconds for one in self.seen.calls)
 
+    def page(self, response: Response) -> Page:
+        """What its person is shown by an answer that has just arrived."""
+        age = time.monotonic() - self.journey.shown[0].began
+        return replace(page_of(self.name, self.person, response, age), is_accepted=self.accepts(response))
+
     def accepts(self, response: Response) -> bool:
         """Whether an answer tells of a success.  A form refuses with a page or with another redirect."""
         shown = self.response
@@ -237,7 +243,7 @@ class Shown(Request):
             return True
         if not 0 < response.status < 400 or shape_of(response).is_error:
             return False
-        if shown.status >= 400:
+        if shown.status >= 400 or (isinstance(self.forerunner, Shown) and self.forerunner.accepts(response)):
             return True
         if (shown.status < 300) != (response.status < 300):
             return False

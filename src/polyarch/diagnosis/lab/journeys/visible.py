@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
+import array
 import contextlib
+import enum
 import functools
+import itertools
 import json
 import re
 import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
+
+from msgspec.structs import replace
 
 from polyarch.core import Response
 from polyarch.diagnosis.lab.runner.wire_log import digest
@@ -16,9 +21,8 @@ from polyarch.diagnosis.oracle.checkers.sequences import offers, offers_in
 from polyarch.diagnosis.oracle.observation import Page
 from polyarch.own_systems.workload.markup import Tag, tags_of
 
-_CLOCK = re.compile(r"(?<!\d)\d{1,2}:\d\d(?::\d\d(?:\.\d+)?)?(?!\d)|\b\d+(?:\.\d+)?[mµ]s\b")
-"""Two undisturbed runs mostly fall into one minute, so they cannot show that a time of day varies.  They may
-also take the same number of milliseconds."""
+_DURATION = re.compile(r"\b\d+(?:\.\d+)?[mµ]s\b")
+"""Two undisturbed runs may take the same number of milliseconds, and so hide that it varies."""
 _AGE = re.compile(
     r"(?i)\b(?:(?:(?:about|less than)\s+)?(?:\d+|an?|a few)\s+(?:sec|second|min|minute)s?\s+ago|just now)\b"
 )
@@ -30,22 +34,39 @@ _REMEMBERED = 32
 """Answers.  Each run of a journey gets mostly the same ones, which then share their words."""
 
 
+class _Text(NamedTuple):
+    """See ``Page``."""
+
+    words: tuple[str, ...] = ()
+    elements: bytes = b""
+
+
 class _Content(NamedTuple):
-    words: tuple[str, ...]
+    text: _Text
     offers: frozenset[str] = frozenset()
-    embedded: tuple[str, ...] = ()
+    embedded: tuple[_Text, ...] = ()
 
 
-def page_of(request: str, person: str, response: Response) -> Page:
-    """Its status, its redirect and its content."""
+class _Mark(enum.Enum):
+    """The bounds of an element, among the pieces of a text."""
+
+    BEGIN = enum.auto()
+    END = enum.auto()
+
+
+def page_of(request: str, person: str, response: Response, age: float = 0.0) -> Page:
+    """Its status, its redirect and its content.  ``age``: see ``Page``."""
     location = tuple(re.split("[/?&#]", response.headers.get("location", "")))
-    content = _content(response.body, "html" in response.content_type)
-    return Page(request, person, response.status, location, content.words, content.offers)
+    (words, elements), offered, _ = _content(response.body, "html" in response.content_type)
+    return Page(request, person, response.status, location, words, offered, elements=elements, age=age)
 
 
-def embedded_words(response: Response) -> tuple[str, ...]:
-    """The words of the JSON in a page's scripts, from which a browser may build all that it shows."""
-    return _content(response.body, "html" in response.content_type).embedded
+def with_embedded_json(page: Page, response: Response) -> Page:
+    """The page with the JSON in its scripts, from which a browser may build all that it shows."""
+    for words, elements in _content(response.body, "html" in response.content_type).embedded:
+        bounds = array.array("I", (len(page.words) + at for at in array.array("I", elements)))
+        page = replace(page, words=page.words + words, elements=page.elements + bounds.tobytes())
+    return page
 
 
 @functools.lru_cache(_REMEMBERED)
@@ -57,22 +78,30 @@ def shared(body: bytes) -> bytes:
 @functools.lru_cache(_REMEMBERED)
 def _content(body: bytes, is_html: bool) -> _Content:
     if b"\0" in body:
-        return _Content((digest(body),))
+        return _Content(_Text((digest(body),)))
     text = body.decode(errors="replace")
     with contextlib.suppress(ValueError, RecursionError):
-        return _Content(_without_clocks(list(_fields("", json.loads(text)))), frozenset(offers(body)))
+        return _Content(_text(tuple(_fields("", json.loads(text)))), frozenset(offers(body)))
     if not is_html:
-        return _Content(_words(text), frozenset(offers(body)))
-    tags, embedded = tags_of(body), list[str]()
-    for tag in tags:
-        if tag.name == "script" and "application/json" in tag.get("type").lower():
-            embedded += _content(tag.text.encode(), False).words
-    return _Content(_words(" ".join(_shown(tags))), frozenset(offers_in(tags)), tuple(embedded))
+        return _Content(_text(tuple(_lines(text))), frozenset(offers(body)))
+    tags = tags_of(body)
+    scripts = (tag for tag in tags if tag.name == "script" and "application/json" in tag.get("type").lower())
+    embedded = tuple(_content(script.text.encode(), False).text for script in scripts)
+    return _Content(_text(tuple(_shown(tags))), frozenset(offers_in(tags)), embedded)
 
 
 @functools.lru_cache(_REMEMBERED)  # pages that differ only in a hidden token
-def _words(text: str) -> tuple[str, ...]:
-    return _without_clocks(_without_ages(text).split())
+def _text(pieces: Sequence[str | _Mark]) -> _Text:
+    words, begins = list[str](), list[int]()
+    bounds: dict[tuple[int, int], None] = {}
+    for piece in pieces:
+        if isinstance(piece, str):
+            words += _without_ages(piece).split()
+        elif piece is _Mark.BEGIN:
+            begins.append(len(words))
+        elif begins and len(words) - (begin := begins.pop()) > 1:
+            bounds[begin, len(words)] = None
+    return _Text(_without_durations(words), array.array("I", itertools.chain(*bounds)).tobytes())
 
 
 def _without_ages(text: str) -> str:
@@ -80,31 +109,43 @@ def _without_ages(text: str) -> str:
     return _AGE.sub("now", text) if _END_OF_AN_AGE.search(text.lower()) else text
 
 
-def _without_clocks(words: list[str]) -> tuple[str, ...]:
+def _without_durations(words: list[str]) -> tuple[str, ...]:
     """Equal words become one object, because every page of every run is kept."""
-    shared = {word: sys.intern(_CLOCK.sub("00:00", word)) for word in set(words)}
+    shared = {word: sys.intern(_DURATION.sub("0ms", word)) for word in set(words)}
     return tuple(map(shared.__getitem__, words))
 
 
-def _fields(name: str, value: object) -> Iterator[str]:
+def _fields(name: str, value: object) -> Iterator[str | _Mark]:
     """Each word keeps the name of its field, so that two values cannot change places unnoticed."""
     if isinstance(value, dict):
+        yield _Mark.BEGIN
+        if name:
+            yield f"{name}="
         for key, inner in value.items():
-            yield from _fields(key, inner)
+            yield from _fields("_".join(key.split()), inner)
+        yield _Mark.END
     elif isinstance(value, list):
+        yield _Mark.BEGIN
         for inner in value:
             yield from _fields(name, inner)
+        yield _Mark.END
     else:
         text = _without_ages(value) if isinstance(value, str) else json.dumps(value)
         yield from (f"{name}={word}" for word in text.split() or [""])
 
 
-def _shown(tags: Iterable[Tag]) -> Iterator[str]:
+def _lines(text: str) -> Iterator[str | _Mark]:
+    for line in text.splitlines():
+        yield from (_Mark.BEGIN, line, _Mark.END)
+
+
+def _shown(tags: Iterable[Tag]) -> Iterator[str | _Mark]:
     """The text, and what the controls of forms hold."""
     hidden_until = ""
     for tag in tags:
         if hidden_until and tag.name != hidden_until:
             continue
+        yield _Mark.END if tag.name.startswith("/") else _Mark.BEGIN
         hidden_until = f"/{tag.name}" if tag.name in _UNSEEN else ""
         if hidden_until:
             continue

@@ -43,6 +43,8 @@ class Request:
         """Who sends it, if its route has several people."""
         self.name, self.label = name_of(self.step.request), label(self.step.request)
         self.samples: list[Observation] = []
+        self.forerunner: Request | None = None
+        """If it has changed nothing: the latest request of its kind that has, as by taking a last seat."""
         self._usual: Usual | None = None
 
     def learn(self, samples: list[Observation]) -> None:

@@ -1,17 +1,20 @@
 """Compares what people are shown after an experiment with what they are shown after undisturbed runs.
 
-Words are counted, and not compared by position: a database may list rows in any order, and one more line
-would shift all others.  A word that the undisturbed runs do not have in common varies by itself.  It excuses
-one unknown word, so that a token cannot hide a further row."""
+Each element must have its usual words, but elements may change places: a database may list rows in any order.
+A word that the undisturbed runs do not have in common varies by itself.  It excuses one unknown word, so that
+a token cannot hide a further row."""
 
 from __future__ import annotations
 
+import array
 import functools
+import itertools
 import operator
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
+from polyarch.diagnosis.oracle.checkers.times_of_day import with_clocks_alike
 from polyarch.diagnosis.oracle.observation import Observation, Page
 
 
@@ -22,6 +25,8 @@ class PageDifference(NamedTuple):
     usual: Page
     missing: tuple[str, ...] = ()
     surplus: tuple[str, ...] = ()
+    is_rearranged: bool = False
+    """Whether it has the usual words in other places."""
 
     @property
     def is_a_failure(self) -> bool:
@@ -36,7 +41,7 @@ class PageDifference(NamedTuple):
             what = "gets no answer"
         elif page.status != self.usual.status:
             what = f"answers {page.status}"
-        elif self.missing or self.surplus:
+        elif self.missing or self.surplus or self.is_rearranged:
             what = "shows something else than usual"
         else:
             what = "redirects elsewhere"
@@ -86,8 +91,38 @@ def page_difference(samples: Sequence[Page], page: Page) -> PageDifference | Non
         return PageDifference(page, samples[0])
     if any(_unusual([sample.location for sample in alike], page.location)):
         return PageDifference(page, alike[0])
-    missing, surplus = _unusual([sample.words for sample in alike], page.words)
-    return PageDifference(page, alike[0], missing, surplus) if missing or surplus else None
+    if any((sample.words, sample.elements) == (page.words, page.elements) for sample in alike):
+        return None
+    *usual, shown = with_clocks_alike([*alike, page])
+    missing, surplus = _unusual([sample.words for sample in usual], shown.words)
+    if missing or surplus:
+        return PageDifference(page, alike[0], missing, surplus)
+    steady = _steady_words([*usual, shown])
+    owed = set.intersection(*(_elements(sample, steady) for sample in usual))
+    return PageDifference(page, alike[0], is_rearranged=True) if owed - _elements(shown, steady) else None
+
+
+def order_difference(samples: Sequence[Page], page: Page) -> PageDifference | None:
+    """How a page with the usual words differs from the order that all samples have.  It must have been read
+    from the very same rows as one of them, since a rewind moves rows within their tables."""
+    pages = with_clocks_alike([*samples, page])
+    steady = _steady_words(pages)
+    *usual, shown = (tuple(word for word in one.words if word in steady) for one in pages)
+    is_other = len({*usual}) == 1 and shown != usual[0]
+    return PageDifference(page, samples[0], is_rearranged=True) if is_other else None
+
+
+def _steady_words(pages: Sequence[Page]) -> set[str]:
+    """Those that each page has equally often."""
+    counts = ({*Counter(page.words).items()} for page in pages)
+    return {word for word, _ in set.intersection(*counts)}
+
+
+def _elements(page: Page, steady: Collection[str]) -> set[int]:
+    """For each element, a sum of its steady words that does not depend on their order."""
+    sums = [*itertools.accumulate((hash(word) if word in steady else 0 for word in page.words), initial=0)]
+    bounds = array.array("I", page.elements)
+    return {sums[end] - sums[begin] for begin, end in zip(bounds[::2], bounds[1::2])} - {0}
 
 
 def _unusual(

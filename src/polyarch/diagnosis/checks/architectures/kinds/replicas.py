@@ -24,6 +24,7 @@ from polyarch.diagnosis.lab.instances.steps import (
     FIRST,
     SECOND,
     NoStart,
+    Outcome,
     Restart,
     Restore,
     Run,
@@ -33,7 +34,7 @@ from polyarch.diagnosis.lab.instances.steps import (
 from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.lab.stores import counted
-from polyarch.diagnosis.oracle.checkers.pages import page_difference
+from polyarch.diagnosis.oracle.checkers.pages import order_difference, page_difference
 from polyarch.diagnosis.oracle.checkers.wording import told
 from polyarch.diagnosis.oracle.usual.facts import Place
 from polyarch.runtimes.links.call_names import may_write
@@ -143,11 +144,18 @@ def _suspect(known: Unchanged, runs: _Shadowed, step: Shown) -> Suspect | None:
         pages = ([sample.page for sample in (runs.first[old], *known.samples(old))] for old in earlier)
         if any(not page_difference(samples, outcome.page) for samples in pages):
             return None
-    # A value that varies between runs, such as a token, can be outdated too.
-    is_old = any(outcome.page == runs.second[old].page == runs.first[old].page for old in earlier)
-    if not difference and is_old and (page := page_difference([usual.page], outcome.page)):
-        difference = Difference(outcome, page)
+    if not difference and any(_is_unchanged(outcome, runs.first[old], runs.second[old]) for old in earlier):
+        # A value that varies between runs, such as a token, can be outdated too, and so can an order.
+        page = page_difference([usual.page], outcome.page)
+        page = page or order_difference([one.page for one in (usual, *known.samples(step))], outcome.page)
+        difference = Difference(outcome, page) if page else None
     return Suspect(usual, difference) if difference else None
+
+
+def _is_unchanged(outcome: Outcome, *earlier: Outcome) -> bool:
+    """Whether it shows exactly what both instances have shown before."""
+    pages = ([old.page] for old in earlier)
+    return not any(page_difference(old, outcome.page) or order_difference(old, outcome.page) for old in pages)
 
 
 # -- work that both do ------------------------------------------------------------------------------------

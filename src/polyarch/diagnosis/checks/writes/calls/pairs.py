@@ -176,7 +176,7 @@ def _rivals(request: Request) -> list[Request]:
     is_short = len(request.calls) <= _SHORT
     ranked: dict[object, tuple[int, Request]] = {}
     for other in others:
-        is_refused = not other.samples[0].answers[0].accepted
+        is_refused = other.forerunner is request or not other.samples[0].answers[0].accepted
         if other.person == request.person and (other.name, other.text) == (request.name, request.text):
             continue  # that is the double click
         if _changes_what_came_between(*Pair(request, Sent(other)).in_order):
