@@ -19,7 +19,7 @@ from polyarch.diagnosis.engine.queue import Engine
 from polyarch.diagnosis.findings.baseline_of_rows import beside, is_ruled_out
 from polyarch.diagnosis.findings.record import Diagnosis
 from polyarch.diagnosis.lab.instances import steps
-from polyarch.diagnosis.lab.journeys.visible import embedded_words
+from polyarch.diagnosis.lab.journeys.visible import page_of, with_embedded_json
 from polyarch.diagnosis.oracle.aims import Call
 from polyarch.diagnosis.oracle.observation import Timed
 from polyarch.experiment.errors import BadUse
@@ -106,6 +106,18 @@ def test_an_outdated_copy_breaks_replicas_and_warm_functions():
     replicas, functions = paper.verdict("replicas"), paper.verdict("functions", includes=True)
     assert causes(replicas) == [("stale-copy", "GET /note")]
     assert functions.record.works == "no"
+
+
+@pytest.mark.parametrize(("is_cached", "works"), [(True, "no"), (False, "yes")])
+def test_an_outdated_order_breaks_replicas(is_cached, works):
+    def handle(request):
+        if request.line == "POST /note":
+            request.rows.append("reversed")
+            return request.memory.clear()
+        ranking = "<li>bob<li>ada" if request.rows else "<li>ada<li>bob"
+        return request.memory.setdefault("ranking", ranking) if is_cached else ranking
+
+    assert PaperMoves(handle, *AROUND_A_WRITE).verdict("replicas").record.works == works
 
 
 def test_a_write_that_starts_from_an_outdated_copy_shows_in_its_rows():
@@ -239,7 +251,26 @@ def test_only_a_page_that_is_the_same_for_a_stranger_is_proposed():
 
 def test_the_data_from_which_a_browser_builds_a_page_counts():
     page = b'<script>x</script><script id="data" type="application/json">{"cart": ["tea"]}</script>'
-    assert embedded_words(Response(200, page, "text/html")) == ("cart=tea",)
+    response = Response(200, page, "text/html")
+    assert with_embedded_json(page_of("GET /", "", response), response).words == ("cart=tea",)
+
+
+@pytest.mark.parametrize("header", ["cf-ipcountry", "cloudfront-viewer-country", "user-agent"])
+def test_a_stored_page_must_vary_by_the_device_and_the_country(header):
+    def verdict(**out):
+        return PaperMoves(greeting(header, cache_control="max-age=9", **out), "GET /home").verdict("cdn")
+
+    assert causes(verdict()) == [(f"shared {header}", "GET /home")]
+    assert not verdict(vary=header).findings
+
+
+@pytest.mark.parametrize(("header", "works"), [("x-member", "no"), ("x-ratelimit-limit", "yes")])
+def test_a_header_can_leak_too(header, works):
+    def handle(request):
+        request.out = {"cache-control": "public", header: "ada" if "cookie" in request.headers else "nobody"}
+        request.cookies += ["session=0123456789"] * (request.line == "POST /login")
+
+    assert PaperMoves(handle, "POST /login", "GET /home").verdict("cdn").record.works == works
 
 
 def test_a_script_can_leak_too():
@@ -267,6 +298,8 @@ def test_a_stored_cookie_must_be_the_same_for_all(value, works):
         ({}, 200, {"cache-control": "no-cache, max-age=5"}, Reuse.NEVER),
         ({}, 200, {"cache-control": 'private="set-cookie", max-age=5'}, Reuse.INVITED),
         ({}, 200, {"cache-control": "max-age=5", "vary": "*"}, Reuse.NEVER),
+        ({}, 200, {"cache-control": "no-cache", "surrogate-control": "max-age=9"}, Reuse.INVITED),
+        ({}, 200, {"cache-control": "private", "surrogate-control": "max-age=9"}, Reuse.NEVER),
         ({}, 200, {"expires": "0"}, Reuse.NEVER),
         ({}, 200, {"expires": "Thu, 31 Dec 2037 23:55:55 GMT"}, Reuse.INVITED),
         ({"authorization": "x"}, 200, {"cache-control": "max-age=5"}, Reuse.NEVER),

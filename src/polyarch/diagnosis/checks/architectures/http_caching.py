@@ -30,7 +30,11 @@ def reuse_of(request: Request, response: Response) -> Reuse:
     said, seconds = directives(response), lifetime(response)
     if request.method != "GET" or response.status in (0, 101, 304) or "*" in varies_by(response):
         return Reuse.NEVER
-    if "no-store" in said or "" in (said.get("private"), said.get("no-cache")):
+    if "no-store" in said or said.get("private") == "":
+        return Reuse.NEVER
+    if _is_for_a_surrogate(response):
+        return Reuse.INVITED
+    if said.get("no-cache") == "":
         return Reuse.NEVER
     if "authorization" in request.headers and not said.keys() & {"public", "s-maxage", "must-revalidate"}:
         return Reuse.NEVER
@@ -43,7 +47,16 @@ def reuse_of(request: Request, response: Response) -> Reuse:
 
 def directives(response: Response) -> dict[str, str]:
     """Those of ``Cache-Control``, unless ``CDN-Cache-Control`` replaces them (RFC 9213)."""
-    text = response.headers.get("cdn-cache-control") or response.headers.get("cache-control", "")
+    return _parsed(response.headers.get("cdn-cache-control") or response.headers.get("cache-control", ""))
+
+
+def _is_for_a_surrogate(response: Response) -> bool:
+    """Fastly prefers the lifetime in ``Surrogate-Control``, even to ``no-cache``."""
+    seconds = _parsed(response.headers.get("surrogate-control", "")).get("max-age", "")
+    return seconds.isdecimal() and float(seconds) > 0
+
+
+def _parsed(text: str) -> dict[str, str]:
     return {name: quoted or plain for name, quoted, plain in reversed(_DIRECTIVE.findall(text.lower()))}
 
 

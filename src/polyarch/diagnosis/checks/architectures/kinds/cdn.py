@@ -33,6 +33,20 @@ Headers = Mapping[str, str]
 _LANGUAGE, _COOKIE = "accept-language", "set-cookie"
 _LANGUAGES = ("de, fr;q=0.9, es;q=0.8, pt;q=0.7, zh;q=0.6, ja;q=0.5", "fr", "en")
 """Many programs read only the first of a list."""
+_ELSEWHERE = {
+    "user-agent": "Mozilla/5.0 (Linux; Android 14) AppleWebKit/537.36 Chrome/126.0.0.0 Mobile Safari/537.36",
+    "sec-ch-ua-mobile": "?1",
+    "cf-device-type": "mobile",
+    "cloudfront-is-mobile-viewer": "true",
+    "cf-ipcountry": "JP",
+    "cloudfront-viewer-country": "JP",
+}
+"""A phone in another country, as browsers, Cloudflare and CloudFront describe it."""
+_NO_CONTENT = re.compile(
+    r"date|age|expires|pragma|vary|etag|last-modified|.*cache.*|surrogate-.*|set-cookie|location|connection"
+    r"|keep-alive|transfer-encoding|content-length|.*rate-?limit.*|.*tim(e|ing).*"
+)
+"""The headers that are about the transfer, or about the work of the server."""
 _IMPERSONAL = (
     "host",
     "accept",
@@ -115,7 +129,10 @@ class _Survey:
         others = [{**stranger, **headers} for headers in [*self.people.values()][-_OTHERS - 1 : -1]]
         languages = [{**own, _LANGUAGE: language} for language in _LANGUAGES]
         yield from self._compare(outcome, [stranger, *others, *languages])
-        yield from self._try_cookies(outcome)
+        public = yield from _ask(step, stranger)
+        yield from self._try_cookies(outcome, public)
+        if reuse_of(public.sent, public.response) is not Reuse.NEVER:  # a session may be bound to its device
+            yield from self._compare(public, [stranger | _ELSEWHERE])
 
     def _compare(self, stored: Outcome, variants: Sequence[Headers]) -> Steps[None]:
         """Change one header at a time.  Both requests meet the same data, so mere age cannot matter."""
@@ -150,10 +167,9 @@ class _Survey:
                 return None
         return Difference(mine[-1], page)
 
-    def _try_cookies(self, outcome: Outcome) -> Steps[None]:
+    def _try_cookies(self, outcome: Outcome, first: Outcome) -> Steps[None]:
         """Two strangers have the same key whatever ``Vary`` says, and must not get one session."""
         stranger = _impersonal(outcome.sent.headers)
-        first = yield from _ask(outcome.step, stranger)
         is_keyed = "cookie" in varies_by(outcome.response) and "cookie" in outcome.sent.headers
         for stored in [first] if is_keyed else [first, outcome]:
             if _cookies(stored) and reuse_of(stored.sent, stored.response) is not Reuse.NEVER:
@@ -196,9 +212,14 @@ def _ask(step: Shown, headers: Headers) -> Steps[Outcome]:
 
 
 def _with_its_source(outcome: Outcome) -> Page:
-    """A cache also hands on what a page does not show, such as a script with its user's data."""
+    """A cache also hands on what a page does not show: its headers, or a script with its user's data."""
+    response = outcome.response
+    headers = (
+        f"{name}={value}" for name, value in response.headers.items() if not _NO_CONTENT.fullmatch(name)
+    )
+    words = re.findall(r"\w+", response.body.decode(errors="replace"))
     return replace(
-        outcome.page, words=tuple(re.findall(r"\w+", outcome.response.body.decode(errors="replace")))
+        outcome.page, words=(*words, *headers, f"content-type={response.content_type}"), elements=b""
     )
 
 
