@@ -44,7 +44,7 @@ class Copy:
 
     def __init__(self, versions):
         self.versions, self.states, self.logs = versions, [], {}
-        self.rows, self.cache, self.jobs = {}, {}, []
+        self.rows, self.cache, self.jobs, self.stock = {}, {}, [], {}
         self.memory = {process: {} for process in ("web-0", *(["worker-0"] if versions[0].work else []))}
         for task in versions[0].tasks.values():
             task(self.rows)
@@ -80,7 +80,9 @@ class Copy:
                 return self.state()
             case steps.TakeStock():
                 columns = frozenset(Column("rows", name, "") for name in self.rows.get("schema", ()))
-                return Inventory(columns, (), Counter(key.split()[0] for key in self.rows if key != "schema"))
+                counts = Counter(key.split()[0] for key in self.rows if key != "schema")
+                before, self.stock = self.stock, copy.deepcopy(self.rows)
+                return Inventory(columns, (), counts, changes(before, self.rows))
             case steps.RunTask(task, instance):
                 before = copy.deepcopy(self.rows)
                 error = self.versions[instance].tasks[task.service](self.rows)

@@ -105,6 +105,57 @@ def test_a_migration_that_forgets_the_rows_fails_although_the_journey_deletes_th
     assert found.findings[0].evidence == 'After the upgrade, the new version\'s GET /mill lacks "Leeds".'
 
 
+def migrated(change, column="city"):
+    """The journey adds a supplier, and never shows it."""
+
+    def migration(rows):
+        for key, row in rows.items():
+            if key.startswith("suppliers"):
+                change(row)
+
+    old, new = with_a_task(suppliers(), nothing), with_a_task(suppliers(writes=(column,)), migration)
+    return upgrade(old, new, ADD, named=[Task("migrate")])
+
+
+@pytest.mark.parametrize(
+    ("column", "change", "is_lost"),
+    [
+        ("city", lambda row: row.update(city=None), True),
+        ("city", lambda row: row.update(city="unknown"), True),
+        ("town", lambda row: row.update(town=row.pop("city", None) and None), True),
+        ("town", lambda row: row.update(town=row.pop("city", row.get("town"))), False),
+    ],
+    ids=["emptied", "overwritten", "dropped", "renamed"],
+)
+def test_a_value_that_no_page_shows_must_outlive_the_migration(column, change, is_lost):
+    found = migrated(change, column)
+    lost = [finding.evidence for finding in found.findings if finding.cause == "loses-values"]
+    assert (found.rows[0].works, len(lost)) == (("no", 1) if is_lost else ("yes", 0))
+    assert all("in suppliers.city." in evidence for evidence in lost)
+
+
+def test_a_deliberate_loss_can_be_ignored(monkeypatch):
+    context = replace(paper_versions.CONTEXT, ignored=("suppliers.city",))
+    monkeypatch.setattr(paper_versions, "CONTEXT", context)
+    assert verdicts(migrated(lambda row: row.update(city=None))) == YES
+
+
+@pytest.mark.parametrize(("stored", "works"), [(100, "no"), (1, "yes")])
+def test_each_version_must_show_a_converted_value_as_it_does_alone(stored, works):
+    def version(factor, field, shown):
+        def handle(request):
+            if request.line == "PUT /tea":
+                request.rows["prices tea"] = {"price": request.fields["euros"] * factor}
+            return {field: request.rows["prices tea"]["price"] * shown // factor}
+
+        return Version(handle)
+
+    found = upgrade(
+        version(1, "euros", 1), version(stored, "cents", 100), 'PUT /tea {"euros": 12}', "GET /tea"
+    )
+    assert found.rows[0].works == works
+
+
 def priced(column, factor, form):
     def handle(request):
         if request.line == "POST /tea":

@@ -165,10 +165,13 @@ class JourneyLab(RequestLab):
         """Get ready for the step ``Control`` on these writes."""
         self.controls = Controls(self.runner.origin, writes, self.hints, has_workers=bool(self.workers))
 
-    def take_stock(self) -> Inventory:
+    def take_stock(self, *, begins_a_journal: bool = False) -> Inventory:
         """See ``TakeStock``."""
         self.subject.wait(self.visitor.find_stores)
-        return self.subject.wait(self.visitor.changes.inventory)
+        changes = self.visitor.changes
+        inventory = self.subject.wait(changes.inventory)
+        journal, changes.journal = changes.journal, [] if begins_a_journal else None
+        return inventory._replace(journal=journal or ())
 
     # -- steps --------------------------------------------------------------------------------------------
 
@@ -228,7 +231,7 @@ class JourneyLab(RequestLab):
             case version_steps.Mark():
                 return perform(lambda _: self.origin.state())
             case version_steps.TakeStock():
-                return self.take_stock()
+                return self.take_stock(begins_a_journal=step.begins_a_journal)
             case version_steps.Deploy():
                 return perform(lambda x: self.versions.deploy(x, step))
             case version_steps.RunTask():

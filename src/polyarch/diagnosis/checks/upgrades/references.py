@@ -1,6 +1,7 @@
 """Each version alone is its own reference.  What both show and do alone, every mix of them must too.
 
-Whatever differs between the references has changed on purpose, or varies by itself, and is not compared."""
+Whatever differs between the references has changed on purpose, or varies by itself, and is not compared.
+The exception is a user's value that they store in different forms: each must show it as it does alone."""
 
 from __future__ import annotations
 
@@ -14,17 +15,20 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from polyarch.diagnosis.checks.architectures.unchanged import Difference, Unchanged, is_work, late_writes
+from polyarch.diagnosis.checks.upgrades.stored_values import converted
 from polyarch.diagnosis.lab.instances.steps import Outcome
 from polyarch.diagnosis.lab.journeys.shown import Shown, State
 from polyarch.diagnosis.lab.runner.changes import Column
 from polyarch.diagnosis.lab.runner.plans import Patience, no_patience
 from polyarch.diagnosis.lab.runner.visits import QUIET
 from polyarch.diagnosis.oracle.checkers.pages import PageDifference
+from polyarch.diagnosis.oracle.checkers.times_of_day import with_clocks_alike
 from polyarch.diagnosis.oracle.checkers.wording import name_of, told
 from polyarch.diagnosis.oracle.observation import Observation, Page
 from polyarch.diagnosis.oracle.passages import Passage
 from polyarch.diagnosis.oracle.usual.facts import Fact, Kind
 from polyarch.diagnosis.oracle.usual.requests import Usual
+from polyarch.own_systems.feeds.feed import Change
 from polyarch.own_systems.versions.merging import NEW, OLD
 from polyarch.own_systems.versions.migration import Task
 from polyarch.runtimes.links.call_names import may_write
@@ -91,6 +95,8 @@ class Versions:
     old_rows: Mapping[str, int] = dataclasses.field(default_factory=dict)
     """By table, their number before the latest migration."""
     migrated_rows: Mapping[str, int] = dataclasses.field(default_factory=dict)
+    migrated: Sequence[Change] = ()
+    """All that the latest migration has changed."""
     left_out: list[Shown] = dataclasses.field(default_factory=list)
     """The steps that succeed only in the new version."""
     remembers: bool = False
@@ -188,7 +194,14 @@ class Versions:
         if any(not step.is_read for step in self.left_out):
             return Words(typed, frozenset())
         stored = (self._stored(version) for version in (OLD, NEW))
-        return Words(typed, functools.reduce(operator.and_, stored, typed))
+        owed = functools.reduce(operator.and_, stored, typed)
+        for old, new in zip(self.writes(OLD), self.writes(NEW)):
+            owed |= {*map(value_of, converted(old, new, self.new.context))}
+        return Words(typed, owed)
+
+    def writes(self, version: int) -> list[Outcome]:
+        """Those of a version's first run."""
+        return [self.alone(version, Phase.JOURNEY, step)[0] for step in self.steps if not step.is_read]
 
     def _stored(self, version: int) -> frozenset[str]:
         runs = (self.alone(version, Phase.JOURNEY, step)[0] for step in self.steps)
@@ -201,7 +214,7 @@ class Words(NamedTuple):
 
     typed: frozenset[str]
     stored: frozenset[str]
-    """Those that both versions store, although one may not show them."""
+    """Those that both versions store, perhaps in different forms, although one may not show them."""
 
 
 def typed_words(steps: Iterable[Shown]) -> frozenset[str]:
@@ -227,6 +240,8 @@ def value_of(word: str) -> str:
 def _page_difference(
     page: Page, own: Sequence[Page], other: Sequence[Page], words: Words
 ) -> PageDifference | None:
+    page, *samples = with_clocks_alike([page, *own, *other])
+    own, other = samples[: len(own)], samples[len(own) :]
     alike, others = ([sample for sample in pages if sample.status == page.status] for pages in (own, other))
     if not alike:  # the other version's answer is an excuse, unless it is a failure
         return None if others and 0 < page.status < 500 else PageDifference(page, own[0])

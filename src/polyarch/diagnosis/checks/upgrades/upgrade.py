@@ -12,6 +12,7 @@ from polyarch.diagnosis.checks.upgrades.findings import Setting, report
 from polyarch.diagnosis.checks.upgrades.plays import Fault, Play, confirmed, review
 from polyarch.diagnosis.checks.upgrades.references import Phase, Versions
 from polyarch.diagnosis.checks.upgrades.stages import BOTH_VERSIONS
+from polyarch.diagnosis.checks.upgrades.stored_values import lost, stored_by
 from polyarch.diagnosis.checks.upgrades.tasks import question_about
 from polyarch.diagnosis.engine.steps import Remark, Report, Withhold
 from polyarch.diagnosis.lab.instances.steps import NoStart
@@ -48,7 +49,7 @@ class _Failure(NamedTuple):
 
 def migrate(known: Versions) -> Steps[bool]:
     """Returns whether that has succeeded.  Afterwards only the old version runs, unless it was in the way."""
-    before = yield from TakeStock()
+    before = yield from TakeStock(begins_a_journal=True)
     known.old_schema, known.old_rows = before.columns, before.rows
     old = known.processes(OLD)
     failure = yield from _attempt(known, old)
@@ -56,6 +57,7 @@ def migrate(known: Versions) -> Steps[bool]:
         known.conflict, failure = failure.clause, None
     after = yield from TakeStock()
     known.migrated_schema, known.migrated_rows = after.columns, after.rows
+    known.migrated = after.journal
     is_unchanged = known.migrated_schema == known.old_schema != known.fresh_schema
     if known.seeding and is_unchanged and not (failure and failure.task):
         raise Unreadable(question_about(known.seeding))
@@ -123,6 +125,28 @@ def _check_the_counts(known: Versions) -> Steps[None]:
             yield Withhold(f'{clause}; if that is intended, set ignore: ["{table}"]')
 
 
+def _check_the_values(known: Versions) -> Steps[None]:
+    """No page of the journey need show them either.  Whole rows have been counted."""
+    old, new = (stored_by(known.writes(version), known.new.context) for version in (OLD, NEW))
+    typed = {text for write in known.writes(NEW) for _, text in write.step.form.fields}
+    shrunk = {table for table, rows in known.old_rows.items() if known.migrated_rows.get(table, 0) < rows}
+    values = [value for value in lost(old, new, typed, known.migrated) if value.table not in shrunk]
+    if values:
+        names = [value.name for value in values]
+        yield Report(
+            finding(
+                (),
+                kind="lost",
+                cause="loses-values",
+                service=known.steps[0].service,
+                title="The migration loses data",
+                evidence=f"It removes what the journey has stored in {some(names)}. "
+                "The new version stores the same values, and the migration has not moved them elsewhere.",
+                advice=f'Carry the values over. If the loss is intended, set ignore: ["{names[0]}"].',
+            )
+        )
+
+
 def _tables_that_grow(known: Versions) -> list[str]:
     """Those to which the journey adds rows, unless the user ignores them."""
     runs = (known.alone(OLD, Phase.JOURNEY, step)[0].seen for step in known.steps)
@@ -151,6 +175,8 @@ def new_on_migrated_rows(known: Versions) -> Steps[None]:
     yield from _check_the_counts(known)
     play = Play(known.full, known.processes(NEW), review(known, NEW))
     faults = yield from confirmed(known, play)
+    if not faults:
+        yield from _check_the_values(known)
     cached = [fault for fault in faults if _has_met_the_old_cache(known, fault)]
     yield from report(known, play, [fault for fault in faults if fault not in cached], NEW_ON_OLD_DATA)
     if cached:

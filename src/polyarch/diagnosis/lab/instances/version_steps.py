@@ -37,6 +37,9 @@ class Mark(Step[State]):
 class TakeStock(Step[Inventory]):
     """List the columns, files and rows.  The stores are opened again, since their schema may have changed."""
 
+    begins_a_journal: bool = False
+    """Whether the next inventory has all changes since this one."""
+
 
 class Ran(NamedTuple):
     """The end of a task."""

@@ -46,6 +46,8 @@ class Inventory(NamedTuple):
     """The services that can write to each, its path there, and whether it is a database."""
     rows: Mapping[str, int] = {}
     """By table or collection, unless it is empty or too large for a copy."""
+    journal: Sequence[Change] = ()
+    """See ``TakeStock``."""
 
     @property
     def tables(self) -> list[str]:
@@ -154,6 +156,8 @@ class Changes:
         self._positions: dict[str, Position] = {}
         self._marks: list[dict[str, Position]] = []
         self._turn = asyncio.Lock()
+        self.journal: list[Change] | None = None
+        """While it is a list, it gets every change, whoever has read it."""
 
     async def _alone(self, work: Coroutine[Any, Any, T]) -> T:
         """Use the feeds exclusively.  The work outlives a cancellation, which would corrupt their history."""
@@ -252,6 +256,8 @@ class Changes:
                 await feed.close()
             else:
                 self._positions[feed.store] = feed.mark()
+                if self.journal is not None:
+                    self.journal += found
                 return found
         raise Unreadable(f"{feed.store or 'the files'} could not be read: {why}")
 
