@@ -52,6 +52,7 @@ def test_json_server(project: Path, examine: Examine):
     assert (seen.single_points, seen.round_trips) == ({"api"}, [1, 1])
 
 
+@pytest.mark.further
 @pytest.mark.parametrize("project", ["queue"], indirect=True)
 def test_an_rq_worker_can_be_away_but_redis_cannot(examine: Examine):
     seen = examine("compose.yaml", "--ask", "POST /jobs/{1-9}", "--quick", code=1)
