@@ -17,6 +17,7 @@ from pathlib import Path
 PAGE = Path(__file__).parent / "reference/api.md"
 _SOURCE = Path(__file__).parents[1] / "src"
 _ENTRY = re.compile(r"(<!-- (polyarch[\w.]*)([^>]*) -->\n).*?(<!-- end -->)", re.DOTALL)
+_PRIVATE_DEFAULT = re.compile(r"(?<==)_[A-Z_]+")
 Function = ast.FunctionDef | ast.AsyncFunctionDef
 
 
@@ -64,7 +65,9 @@ def entry(name: str, wanted: list[str]) -> Iterator[str]:
     assert isinstance(found, Function | ast.ClassDef)
     yield f"### {name.rpartition('.')[2]}"
     if isinstance(found, Function):
-        yield f"```text\n{textwrap.fill(_signature(found, 'pa.'), 100, subsequent_indent='    ')}\n```"
+        constants = vars(inspect.getmodule(thing))
+        signature = _PRIVATE_DEFAULT.sub(lambda name: repr(constants[name[0]]), _signature(found, "pa."))
+        yield f"```text\n{textwrap.fill(signature, 100, subsequent_indent='    ')}\n```"
     yield _markdown(ast.get_docstring(found))
     for member, signature, text in _members(found) if isinstance(found, ast.ClassDef) else ():
         if member in wanted or (wanted == ["*"] and not member.startswith("_")):

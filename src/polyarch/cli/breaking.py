@@ -44,7 +44,6 @@ class AsInRun:
     fault_kinds: str = ""
     call: str | None = None
     quick: Annotated[bool, Option(negative=())] = False
-    workers: str | None = None
 
 
 def break_(
@@ -79,6 +78,9 @@ def break_(
     time_limit: Annotated[
         str | None, Option(help="Begin no experiment after this time.  [default: 30min]")
     ] = None,
+    workers: Annotated[
+        str | None, Option(help="Copies that share the experiments.  [default: as cores and memory allow]")
+    ] = None,
     ask: Annotated[tuple[str, ...], Option(show=False)] = (),
     gate: Gate = Gate(),
     further: AsInRun = AsInRun(),
@@ -91,8 +93,8 @@ def break_(
 
     One write of each kind is sent again from the state in which you made it: with a fault at its calls, with
     a retry, and in races.  Without --browse or --tests, the requests are those of polyarch.yaml.  If it has
-    none, Polyarch explores the application.  --ask, --front, --allow, --parts and --fault-kinds work as in
-    polyarch run.
+    none, Polyarch explores the application.  --all adds faults, whereas --as all tries every architecture.
+    --ask, --front, --allow, --seed, --quick, --call, --parts and --fault-kinds work as in polyarch run.
 
     Exit code 1: an error that the baseline lacks, or a missed target; 3: something was not judged.
     """
@@ -108,6 +110,7 @@ def break_(
         "on": on,
         "resend": resend,
         "time_limit": time_limit,
+        "workers": workers,
     }
     chosen = {**given, **vars(gate), **vars(further)}
     return answer(

@@ -40,7 +40,7 @@ from polyarch.core.errors import (
 )
 from polyarch.core.expectations import Expect
 from polyarch.core.framed import Framed
-from polyarch.core.history import History
+from polyarch.core.history import History, Invocation
 from polyarch.core.http import Http, Over, Request, Response, Web, get, post
 from polyarch.core.job import Done, Job, Measure, Operation, Visit
 from polyarch.core.messages import Reference, oneway, rpc
@@ -80,6 +80,7 @@ __all__ = [
     "Future",
     "History",
     "Http",
+    "Invocation",
     "Job",
     "Measure",
     "Node",
