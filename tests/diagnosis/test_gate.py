@@ -161,13 +161,14 @@ def test_a_step_that_fails_without_a_fault_is_dropped():
         answers = [SimpleNamespace(accepted=status < 400)]
         return SimpleNamespace(
             name=name,
+            person="",
             is_read=name.startswith("GET"),
             response=SimpleNamespace(status=status),
             seen=SimpleNamespace(answers=answers),
         )
 
     shown = [step("GET /home", 404), step("POST /pay", 500), step("POST /login", 403)]
-    played = [SimpleNamespace(shown=shown[0], problem="gets 404")]
+    played = [SimpleNamespace(shown=shown[0], problem="gets 404", is_a_login=False, has_written=False)]
     lab = SimpleNamespace(playing=SimpleNamespace(steps=played), journey=SimpleNamespace(shown=shown))
     assert dict(_dropped(lab, ())) == {
         "GET /home": "step 1 of the journey gets 404",

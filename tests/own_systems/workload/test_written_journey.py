@@ -127,9 +127,9 @@ def test_a_link_that_no_longer_writes_is_a_gap():
     seen = SimpleNamespace(answers=[SimpleNamespace(accepted=False)], gap="")
     shown = SimpleNamespace(name="GET /drop", person="", is_read=True, response=Response(403), seen=seen)
     played = Played(step_of({"ask": "GET /drop", "writes": True}, set(), Path()), [shown], "gets 403")
-    playing = object.__new__(Playing)
-    playing.steps, playing.kept_back = [played], {}
-    assert playing.problems() == {"GET /drop": "step 1 of the journey gets 403"}
+    assert Playing.problems(SimpleNamespace(steps=[played], kept_back={})) == {
+        "GET /drop": "step 1 of the journey gets 403"
+    }
 
 
 def test_pages_and_refusals_remain_but_a_poll_does_only_once_between_writes():

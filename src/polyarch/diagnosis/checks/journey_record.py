@@ -11,6 +11,7 @@ from polyarch.diagnosis.engine.scope import Scope
 from polyarch.diagnosis.findings.record import Diagnosis, Part, Reached
 from polyarch.diagnosis.findings.request_names import route_of
 from polyarch.diagnosis.lab.journey_lab import JourneyLab
+from polyarch.diagnosis.lab.journeys.playing import failures_among
 from polyarch.diagnosis.lab.subject import Subject
 from polyarch.experiment.load.generator import Load
 from polyarch.experiment.trial.trial import record_of
@@ -85,7 +86,7 @@ def _part(subject: Subject, name: str) -> Part:
 
 def _dropped(lab: JourneyLab, routes: Collection[str]) -> Iterator[tuple[str, str]]:
     """The steps that have failed without any fault, and whose routes the table of writes lacks."""
-    for played, why in lab.playing.failures():
+    for played, why in failures_among(lab.playing.steps):
         if route_of(played.shown.name) not in routes:
             yield played.shown.name, why
     working = {step.name for step in lab.journey.shown if step.seen.answers[0].accepted}

@@ -64,6 +64,22 @@ class Played(NamedTuple):
         return bool(self.problem) or asks_for_a_password(self.sent[-1].response)
 
 
+def failures_among(steps: Sequence[Played]) -> Iterator[tuple[Played, str]]:
+    """The steps that have failed, each with the reason.  After a refused login, that is the reason."""
+    refused_logins: dict[str, int] = {}
+    for number, one in enumerate(steps, 1):
+        person = one.shown.person
+        if one.is_a_login and one.is_turned_away:
+            refused_logins[person] = number
+        elif one.is_a_login or (one.has_written and one.step.writes):
+            refused_logins.pop(person, None)
+        if one.problem and refused_logins.get(person, number) < number:
+            login = f"the login in step {refused_logins[person]} of the journey"
+            yield one, f"{login} was refused; check its user and its password"
+        elif one.problem:
+            yield one, redacted(f"step {number} of the journey {one.problem}")
+
+
 class Playing:
     """Performs scripts in front of a watcher.  Its methods run in tasks of asyncio."""
 
@@ -113,24 +129,9 @@ class Playing:
         """By request: how a write of the journey has failed to do what it did when it was recorded."""
         return self.kept_back | {
             one.shown.name: why
-            for one, why in self.failures()
+            for one, why in failures_among(self.steps)
             if not one.has_written and (one.step.writes or not one.shown.is_read)
         }
-
-    def failures(self) -> Iterator[tuple[Played, str]]:
-        """The steps that have failed, each with the reason.  After a refused login, that is the reason."""
-        refused_logins: dict[str, int] = {}
-        for number, one in enumerate(self.steps, 1):
-            person = one.shown.person
-            if one.is_a_login and one.is_turned_away:
-                refused_logins[person] = number
-            elif one.is_a_login or (one.step.writes and one.has_written):
-                refused_logins.pop(person, None)
-            if one.problem and refused_logins.get(person, number) < number:
-                login = f"the login in step {refused_logins[person]} of the journey"
-                yield one, f"{login} was refused; check its user and its password"
-            elif one.problem:
-                yield one, redacted(f"step {number} of the journey {one.problem}")
 
     @property
     def _follows_an_installer(self) -> bool:
