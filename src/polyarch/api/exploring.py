@@ -31,6 +31,7 @@ from polyarch.runtimes.hints import say
 _EXPLORED = "explored.yaml"
 """The file of a journey that nobody has shown.  It must not replace one that took a person's time."""
 _NO_WRITE = "exploring found no form and no OpenAPI operation that writes; show one with --browse or --tests"
+_ONE_ACCOUNT = "no two users raced, because the explorer had one account; list a second under login"
 
 
 def sealed(question: Question) -> Question:
@@ -147,6 +148,8 @@ class Exploring(Showing):
             seconds=exploration.seconds,
         )
         doubts, remarks = [*self.doubts], [*self.notes, self.error]
+        if exploration.has_one_account:
+            remarks.insert(0, _ONE_ACCOUNT)
         (doubts if found.only_writes else remarks).append(redacted(self.advice))
         return replace(
             found,

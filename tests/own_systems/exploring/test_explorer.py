@@ -6,6 +6,7 @@ import re
 import sqlite3
 
 import pytest
+from msgspec.structs import replace
 from reading_club import TABLES, answer, digest, rows_of
 
 from polyarch.core import Response
@@ -83,6 +84,7 @@ def test_it_signs_up_by_mail_repairs_fields_and_deletes_last(club):
         "POST /books/2/drop",
     ]  # fmt: skip
     assert not club[1].obstacle
+    assert not club[1].has_one_account
 
 
 def test_a_second_person_makes_the_same_writes(club):
@@ -129,6 +131,7 @@ def test_a_given_login_is_the_only_one_that_it_tries(password, gets_in):
         f"POST /login username=ada&password={password}"
     }
     assert ("POST /books/new" in writes_of(found), not found.obstacle) == (gets_in, gets_in)
+    assert found.has_one_account == gets_in
 
 
 class Staff(Club):
@@ -172,6 +175,21 @@ class OneCopy(Club):
 def test_a_write_that_comes_too_late_stays_for_a_race(refusal):
     loans = [one for one in explored(OneCopy(refusal)).steps if one.path.endswith("/lend")]
     assert [(one.sender, one.response.status) for one in loans] == [("person-1", 303), ("person-2", refusal)]
+
+
+class SoldOut(OneCopy):
+    """A book that is lent has no form for that."""
+
+    def respond(self, request):
+        response = super().respond(request)
+        if self.db.execute("SELECT 1 FROM loans").fetchone():
+            return replace(response, body=re.sub(rb"<form[^>]*/lend>.*?</form>", b"", response.body))
+        return response
+
+
+def test_the_second_person_opens_a_form_before_it_is_gone():
+    loans = [one for one in explored(SoldOut(409)).steps if one.path.endswith("/lend")]
+    assert [(one.sender, one.response.status) for one in loans] == [("person-1", 303), ("person-2", 409)]
 
 
 class Busy(Club):

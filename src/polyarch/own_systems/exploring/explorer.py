@@ -38,6 +38,8 @@ class Exploration:
     """The routes that write, according to OpenAPI."""
     obstacle: str = ""
     """Why it did not get in, and what to give it."""
+    has_one_account: bool = False
+    """Whether its people have shared a given login, so that no two users could meet."""
     requests: int = 0
     seconds: float = 0.0
 
@@ -104,11 +106,13 @@ async def explore(
         obstacle = f"the explorer could not log in ({why}); {_GIVE_A_LOGIN}"
     for route in (route_of(one.path) for one in shown if one.writes):
         trail.missed.pop(route, None)  # only a script sends it, and that was shown
+    accounts = {person.account.name for person in trail.people if person.has_account}
     return Exploration(
         steps=trail.steps,
         missed=trail.missed,
         routes=[one.name for api in apis for one in api.operations if one.method != "GET"],
         obstacle=obstacle,
+        has_one_account=first.is_given and len(accounts) == 1,
         requests=trail.sent,
         seconds=round(time.monotonic() - trail.began, 1),
     )

@@ -210,7 +210,7 @@ class Site:
             self._note(outcome.page, is_result=True)
             self._add_links([outcome.page.target, known.page], "", is_result=True)
             if outcome.work and not self._is_ending:
-                await self._repeat(known, outcome)
+                await self._repeat(known, outcome, start)
         elif self._is_ending:
             trail.missed[known.name] = LOCKS_OUT
         else:
@@ -228,8 +228,8 @@ class Site:
         filling = Filling(trail.values, person.account)
         return await submit(trail, person, page, form, filling, _MORE_TRIES if is_promising else _TRIES)
 
-    async def _repeat(self, form: Form, first: Outcome) -> None:
-        """Let the second person make the same write, so that the two can race."""
+    async def _repeat(self, form: Form, first: Outcome, before: Point) -> None:
+        """Let the second person make the same write, so that the two can race.  ``before``: the first."""
         trail = self.trail
         if len(trail.people) < 2 or self._repeats >= _MOST_REPEATS or not trail.may_go_on:
             return
@@ -243,19 +243,49 @@ class Site:
         await trail.back_to(start)
         if outcome and outcome.is_too_late:
             await self._keep_a_refusal(trail.people[1], form)
+        elif outcome is None and not await self._is_offered(self.person, form):
+            await self._repeat_from_an_old_page(trail.people[1], form, before)
+
+    async def _is_offered(self, person: Person, known: Form) -> bool:
+        start = await self.trail.here()
+        form = await self._form_for(person, known)
+        await self.trail.back_to(start)
+        return form is not None
+
+    async def _form_for(self, person: Person, known: Form) -> Form | None:
+        page = (await self._open(person, known.page)).page
+        return next((form for form in page.forms if form.key == known.key), None)
+
+    async def _repeat_from_an_old_page(self, second: Person, known: Form, before: Point) -> None:
+        """A page may stop offering the last seat.  So the second person opens it before the first writes."""
+        trail = self.trail
+        if not await trail.back_to(before):
+            return
+        form = await self._form_for(second, known)
+        if form is None:
+            await trail.back_to(before)
+        first, problem = await self._submit(self.person, known)
+        if first is None or problem:
+            return
+        trail.keep(first)
+        if form:
+            await self._send_too_late(second, form, await trail.here())
 
     async def _keep_a_refusal(self, person: Person, known: Form) -> None:
         """A request for the last seat, for example, may succeed in a race with the one that took it."""
+        start = await self.trail.here()
+        if form := await self._form_for(person, known):
+            await self._send_too_late(person, form, start)
+        else:
+            await self.trail.back_to(start)
+
+    async def _send_too_late(self, person: Person, form: Form, start: Point) -> None:
         trail = self.trail
-        start = await trail.here()
-        page = (await self._open(person, known.page)).page
-        for form in (form for form in page.forms if form.key == known.key):
-            outcome = await send_form(trail, person, form, Filling(trail.values, person.account))
-            if outcome.is_too_late:
-                self._repeats += 1
-                return
-            break
-        await trail.back_to(start)
+        outcome = await send_form(trail, person, form, Filling(trail.values, person.account))
+        if outcome.is_too_late:
+            self._repeats += 1
+        else:
+            await trail.back_to(start)
 
     async def _keep(self, start: Point, outcome: Outcome) -> bool:
         """Keep a write, or undo it if it spoils the site for the others.  Returns whether it was kept."""

@@ -73,8 +73,9 @@ def failures_among(steps: Sequence[Played]) -> Iterator[tuple[Played, str]]:
             refused_logins[person] = number
         elif one.is_a_login or (one.has_written and one.step.writes):
             refused_logins.pop(person, None)
-        if one.problem and refused_logins.get(person, number) < number:
-            login = f"the login in step {refused_logins[person]} of the journey"
+        has_another_cause = one.is_a_login and not asks_for_a_password(one.sent[-1].response)
+        if one.problem and person in refused_logins and not has_another_cause:
+            login = f"the login in step {min(refused_logins.values())} of the journey"
             yield one, f"{login} was refused; check its user and its password"
         elif one.problem:
             yield one, redacted(f"step {number} of the journey {one.problem}")
