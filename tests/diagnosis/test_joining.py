@@ -84,3 +84,14 @@ def test_a_draw_is_a_further_kind_of_write_only_if_it_writes_something_new():
         step = system.show("POST /pay", {"to": tables})
         step.script, step.is_a_draw = Script(steps=()), step.at > 0
     assert [write.at for write in writes_of(system.journey)] == [0, 2]
+
+
+@pytest.mark.parametrize(("seconds", "kinds"), [(2.0, [0]), (0.5, [0, 1])], ids=["late", "awaited"])
+def test_a_pollers_work_makes_no_further_kind_of_a_visits_step(seconds, kinds):
+    system = PaperSystem(lambda system, path, fields: [system.write(table, n=1) for table in fields["to"]])
+    for tables in "a", "ab":
+        step = system.show("POST /orders", {"to": tables})
+        step.script = Script(steps=())
+    own, further = step.seen.calls
+    step.note(replace(step.seen, calls=(own, replace(further, begin=seconds, end=seconds))))
+    assert [write.at for write in writes_of(system.journey)] == kinds

@@ -51,6 +51,8 @@ def writes_of(journey: Journey) -> list[Shown]:
             known |= effects
             if one.is_a_draw and not is_new:
                 continue
+            if not one.is_a_draw and any(_differ_in_late_work(one, other) for other in kinds.values()):
+                continue
         kinds.setdefault((_kind_of(one, names), operation_of(one)), one)
         names |= _names_given_by(one)
     _find_forerunners(journey.shown)
@@ -74,6 +76,18 @@ def _find_forerunners(steps: Sequence[Shown]) -> None:
             latest[kind] = step
         else:
             step.forerunner = latest.get(kind)
+
+
+def _differ_in_late_work(step: Shown, earlier: Shown) -> bool:
+    """Whether two people have made the same step of a visit with the same writes before its answer, and a
+    worker has written too.  It is chance to which of them a poller's work has fallen."""
+    if (step.script, step.name) != (earlier.script, earlier.name):
+        return False
+    own, others = (
+        [call for call in one.usual.writes if one.usual.is_awaited(call)] for one in (step, earlier)
+    )
+    has_late_work = own != [*step.usual.writes] or others != [*earlier.usual.writes]
+    return bool(own) and own == others and has_late_work
 
 
 def _effects_of(step: Shown) -> set[object]:
