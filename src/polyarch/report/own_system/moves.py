@@ -106,6 +106,5 @@ def moves_sentence(found: Diagnosis) -> str:
             conditional.setdefault(row.because, []).append(row.name)
     clauses += (f"works with {several(names)} if {clause}" for clause, names in conditional.items())
     seconds = found.calls.seconds if found.calls else 0.0
-    return (
-        f"This journey {'; it '.join(clauses)} ({seconds:.0f} s)." if clauses else "Nothing could be tried."
-    )
+    subject = "What could be tested" if found.dropped else "This journey"
+    return f"{subject} {'; it '.join(clauses)} ({seconds:.0f} s)." if clauses else "Nothing could be tried."
