@@ -241,7 +241,7 @@ class Showing:
         return WrittenJourney(self.recorded(), captured, self._variables(), uploads)
 
     def _variables(self) -> dict[str, str]:
-        """Those in the project's files, and those that its settings take from the environment."""
+        """The variables in the project's files, and those that its settings take from the environment."""
         settings = self.project / FILE
         named = SECRET.findall(COMPOSE.text(settings)) if settings.is_file() else []
         return stored_in(self.project) | {name: os.environ[name] for name in named if name in os.environ}

@@ -393,7 +393,7 @@ def _seconds_beside(thread: int, rounds: _Rounds, step: Shown, program: str) -> 
 
 
 def _processor_times(rounds: _Rounds, program: str) -> tuple[float, dict[int, float]]:
-    """Those of a program's first process so far: in all, and by thread."""
+    """The core seconds of a program's first process so far: in all, and by thread."""
     subject, running = rounds.examination.subject, rounds.examination.stage.instances.running()
     process = next((name for name in running if service_of(name) == program), f"{program}-{steps.FIRST}")
     usage = subject.wait(subject.sandbox.used).get(process)

@@ -200,7 +200,7 @@ class Versions:
         return Words(typed, owed)
 
     def writes(self, version: int) -> list[Outcome]:
-        """Those of a version's first run."""
+        """The writes of a version's first run."""
         return [self.alone(version, Phase.JOURNEY, step)[0] for step in self.steps if not step.is_read]
 
     def _stored(self, version: int) -> frozenset[str]:
@@ -214,7 +214,7 @@ class Words(NamedTuple):
 
     typed: frozenset[str]
     stored: frozenset[str]
-    """Those that both versions store, perhaps in different forms, although one may not show them."""
+    """The words that both versions store, perhaps in different forms, although one may not show them."""
 
 
 def typed_words(steps: Iterable[Shown]) -> frozenset[str]:

@@ -126,14 +126,14 @@ class Instances:
             self._installed[process] = {*await self.operations.own_files(process)}
 
     async def files_of_the_first(self) -> list[str]:
-        """Those of all programs.  If no request has written any, those of their first start."""
+        """The files of all programs.  If no request has written any, those of their first start."""
         processes = [f"{name}-{FIRST}" for name in self.doubled]
         new = [path for process in processes for path in await self.files_of(process)]
         installed = self._data_among(path for process in processes for path in self._installed[process])
         return new or sorted(filter(_is_made_by_a_program, installed))
 
     async def files_of(self, process: str) -> list[str]:
-        """Those since its installation."""
+        """The files that a process has written since its installation."""
         files = await self.operations.own_files(process)
         return self._data_among(path for path in files if path not in self._installed[process])
 
