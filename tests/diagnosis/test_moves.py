@@ -264,7 +264,9 @@ def test_a_stored_page_must_vary_by_the_device_and_the_country(header):
     assert not verdict(vary=header).findings
 
 
-@pytest.mark.parametrize(("header", "works"), [("x-member", "no"), ("x-ratelimit-limit", "yes")])
+@pytest.mark.parametrize(
+    ("header", "works"), [("x-member", "no"), ("x-timezone", "no"), ("x-ratelimit-limit", "yes")]
+)
 def test_a_header_can_leak_too(header, works):
     def handle(request):
         request.out = {"cache-control": "public", header: "ada" if "cookie" in request.headers else "nobody"}

@@ -55,7 +55,7 @@ class _Mark(enum.Enum):
 
 
 def page_of(request: str, person: str, response: Response, age: float = 0.0) -> Page:
-    """Its status, its redirect and its content.  ``age``: see ``Page``."""
+    """The status, the redirect and the content of an answer.  ``age``: see ``Page``."""
     location = tuple(re.split("[/?&#]", response.headers.get("location", "")))
     (words, elements), offered, _ = _content(response.body, "html" in response.content_type)
     return Page(request, person, response.status, location, words, offered, elements=elements, age=age)

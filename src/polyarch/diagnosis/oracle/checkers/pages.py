@@ -113,7 +113,7 @@ def order_difference(samples: Sequence[Page], page: Page) -> PageDifference | No
 
 
 def _steady_words(pages: Sequence[Page]) -> set[str]:
-    """Those that each page has equally often."""
+    """The words that each page has equally often."""
     counts = ({*Counter(page.words).items()} for page in pages)
     return {word for word, _ in set.intersection(*counts)}
 

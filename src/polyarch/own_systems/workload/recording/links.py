@@ -22,7 +22,7 @@ _OF_EVERY_ANSWER = re.compile(r"content-.*|date|age|expires|server|vary|set-cook
 _MOMENT = re.compile(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d[\d.]* ?[\w+:-]*")
 """A form may send back the time of its row's latest change, as a lock."""
 _POSITION = re.compile(r"(?<=[:.])\d+(?=\.|$)")
-"""That of a row, in a path through JSON."""
+"""The position of a row, in a path through JSON."""
 _LOOKED_AT = 200
 """Number of earlier answers in which a value is looked for."""
 _KEPT_VALUES = 200

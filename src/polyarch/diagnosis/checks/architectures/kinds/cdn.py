@@ -43,10 +43,10 @@ _ELSEWHERE = {
 }
 """A phone in another country, as browsers, Cloudflare and CloudFront describe it."""
 _NO_CONTENT = re.compile(
-    r"date|age|expires|pragma|vary|etag|last-modified|.*cache.*|surrogate-.*|set-cookie|location|connection"
-    r"|keep-alive|transfer-encoding|content-length|.*rate-?limit.*|.*tim(e|ing).*"
+    r"date|age|expires|pragma|vary|etag|last-modified|(cdn-)?cache-control|surrogate-control|set-cookie"
+    r"|location|connection|keep-alive|transfer-encoding|content-length|(x-)?ratelimit(-\w+)?"
 )
-"""The headers that are about the transfer, or about the work of the server."""
+"""The headers that HTTP defines for transfer, caching and rate limits.  All others are compared."""
 _IMPERSONAL = (
     "host",
     "accept",
