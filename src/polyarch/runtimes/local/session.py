@@ -319,7 +319,8 @@ class LocalSession(Session):
         try:
             await done
         except asyncio.CancelledError:  # Ctrl-C: the experiment ends, but the session can continue
-            task.cancel()
+            with contextlib.suppress(RuntimeError):  # a ``finally`` that awaits is left at that point
+                task.cancel()
             raise
         if task.error is not None:
             raise task.error.__cause__ or task.error
