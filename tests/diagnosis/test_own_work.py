@@ -4,7 +4,7 @@ from rich.console import Console
 
 from polyarch.diagnosis.oracle.usual.reach import Reach
 from polyarch.report.document import Document, Grid
-from polyarch.report.own_system.two_screens import shortened
+from polyarch.report.own_system.shortening import shortened
 from polyarch.report.table import shown
 from polyarch.runtimes.links.ledger import Exchange
 
@@ -43,7 +43,7 @@ def test_replicas_take_turns_at_one_kind_of_request():
     assert not are_replicas(books=[[one]], authors=[[two]])
 
 
-def test_the_answer_about_twenty_services_fits_100_lines():
+def test_the_answer_about_twenty_services_fits_its_lines():
     findings = [
         row for n in range(20) for row in (["stuck", f"s{n} " * 900], ["", "polyarch run " + "x" * 900])
     ]
@@ -55,9 +55,9 @@ def test_the_answer_about_twenty_services_fits_100_lines():
     whole = Document(title="t", brief=grids, answer=["A long sentence. " * 9] * 40, warnings=["w " * 41] * 40)
     console = Console(width=80)
     with console.capture() as captured:
-        for part in shown(shortened(whole, 80), 80):
+        for part in shown(shortened(whole, 80, 60), 80):
             console.print(part, crop=False)
     lines = captured.get().splitlines()
-    assert len(lines) <= 100
+    assert len(lines) <= 60
     assert lines[3] == "Findings"
     assert all(text in captured.get() for text in ("Parts", "x" * 900, "--full"))

@@ -69,12 +69,13 @@ def test_the_same_story_in_one_route_is_one_finding():
     assert f"The same happens in {again.request}." in " ".join(text.split())
 
 
-def test_many_long_findings_and_gaps_fit_100_lines():
+def test_many_long_findings_and_gaps_fit_50_lines(monkeypatch):
+    monkeypatch.setenv("COLUMNS", "100")
     long = tuple(f"word{n} " * 300 for n in range(30))
     findings = tuple(replace(RACE, request=text, evidence=text) for text in long)
     calls = FOUND.calls.with_gaps(Gap(RACE.request, ("lost",), text) for text in long)
     found = replace(FOUND, findings=findings, calls=calls, remarks=long, undecided=long, repaired=findings)
-    assert len(found.text().splitlines()) <= 100
+    assert len(found.text().splitlines()) <= 50
 
 
 @pytest.mark.parametrize("words", [3, 30, 300])

@@ -1,4 +1,4 @@
-"""Fits the answer of ``break`` on one screen, however large the application is."""
+"""Fits the answers of ``break`` and ``run`` on one screen, however large the application is."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 from rich.console import RenderableType
 
-from polyarch.report.own_system.two_screens import height
+from polyarch.report.own_system.shortening import height
 
 LINES, COLUMNS = 48, 100
 """With the lines that the command adds, they are at most 50.  A narrower terminal gets the same words."""

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import dataclasses
 import itertools
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from functools import partial
 
 from rich.console import RenderableType
 from rich.text import Text
@@ -17,15 +18,15 @@ from polyarch.diagnosis.oracle.ways import WAYS
 from polyarch.experiment.results.run import BlastRadius
 from polyarch.report.document import Cell, Document, Grid, Row
 from polyarch.report.figures import counted, several
-from polyarch.report.own_system.brevity import Room
+from polyarch.report.own_system.brevity import COLUMNS, LINES, Room, room_for
 from polyarch.report.own_system.calls import account_sentences, call_grids, coverage_sentences
 from polyarch.report.own_system.closing import INTERRUPTED, REASONS, closing, closing_lines
 from polyarch.report.own_system.dependencies import needs_grid, timeouts_grid
 from polyarch.report.own_system.exit_code import exit_sentences
-from polyarch.report.own_system.findings import findings_lines, indented, surprises_first
+from polyarch.report.own_system.findings import findings_lines, indented, shortened_to, surprises_first
 from polyarch.report.own_system.service_map import service_map
 from polyarch.report.own_system.services import service_sentences
-from polyarch.report.own_system.two_screens import LINES, height, shortened
+from polyarch.report.own_system.shortening import height, shortened
 from polyarch.report.own_system.writes import (
     gap_lines,
     gap_sentences,
@@ -45,6 +46,8 @@ _CAUSES = {
     "no-timeout": "no timeout",
 }
 _BAR = 20
+_FOR_TABLES = 18
+"""The lines that the tables of a short answer get at least."""
 _NO_WEAKNESS = "No experiment showed a weakness."
 
 
@@ -207,23 +210,30 @@ def diagnosis_lines(found: Diagnosis, width: int, *, full: bool) -> Iterator[Ren
     """The whole answer of ``run`` in a terminal."""
     document = dataclasses.replace(diagnosis_document(found), title="")
     ending = [*exit_sentences(found)]
-    document = dataclasses.replace(document, answer=[text for text in document.answer if text not in ending])
-    usual = None if full else Room()
-    findings = findings_lines(found, width, usual)[:-1]
-    gaps = gap_lines(found, gap_sentences(found), width, usual)
-    gaps += (Text(indented(sentence, width, "! ")) for sentence in repeat_sentences(found))
-    gaps += (Text(indented(sentence, width, "! ")) for sentence in service_sentences(found, full=full))
-    gaps += reach_lines(found, full=full)
-    if not full:
-        room = LINES - height([*findings, *gaps, "", *(closing_lines(ending) if ending else ())], width)
-        document = shortened(document, width, room)
-    yield from findings
-    yield from shown(dataclasses.replace(document, answer=()), width, full=full)
-    if gaps:
+    closing_words = [*(text for text in document.answer if text not in ending), *ending]
+    tables = dataclasses.replace(document, answer=())
+    if full:
+        return _answer(found, shown(tables, width, full=True), closing_words, None, width)
+    room = room_for(partial(_answer, found, [""] * _FOR_TABLES, closing_words))
+    left = LINES - height(_answer(found, (), closing_words, room, COLUMNS), COLUMNS)
+    return _answer(found, shown(shortened(tables, COLUMNS, left), width), closing_words, room, width)
+
+
+def _answer(
+    found: Diagnosis, tables: Iterable[RenderableType], ending: Sequence[str], room: Room | None, width: int
+) -> Iterator[RenderableType]:
+    yield from findings_lines(found, width, room)[:-1]
+    yield from tables
+    gaps = gap_lines(found, gap_sentences(found), width, room)
+    notes = [*repeat_sentences(found), *service_sentences(found, full=room is None)]
+    if room and notes[room.notes + 1 :]:
+        notes[room.notes :] = [f"--full has {counted(len(notes) - room.notes, 'further note')}."]
+    gaps += (Text(indented(shortened_to(note, room), width, "! ")) for note in notes)
+    if gaps := [*gaps, *reach_lines(found, full=room is None)]:
         yield ""
         yield from gaps
     yield ""
-    yield from closing_lines([*document.answer, *ending])
+    yield from closing_lines([s if s.startswith("ignore: [") else shortened_to(s, room) for s in ending])
 
 
 def diagnosis_document(found: Diagnosis) -> Document:

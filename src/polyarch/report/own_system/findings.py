@@ -24,7 +24,7 @@ from polyarch.diagnosis.oracle.call_records import without_ignoring
 from polyarch.diagnosis.oracle.ways import LATE_START, WAYS
 from polyarch.report.figures import counted, several
 from polyarch.report.own_system.brevity import COLUMNS, Room
-from polyarch.report.own_system.two_screens import cut
+from polyarch.report.own_system.shortening import cut
 from polyarch.report.table import Command
 
 _LISTED = 3
@@ -224,6 +224,8 @@ def findings_lines(found: Diagnosis, width: int, room: Room | None) -> list[Rend
     worst = [*groups[:1], *(group for group in groups[1 : room.explained] if group[0].surprises)]
     for number, group in enumerate(worst):
         lines += _explained(group, width, room, is_detailed=number < room.detailed)
+    if warnings and not any(group[0].surprises for group in worst):
+        lines += _explained(warnings.pop(0), width, room, is_detailed=room.detailed > len(worst))
     if others := [group[0] for group in groups[len(worst) :]]:
         lines.append(_heading("--full explains", others, "more finding", room))
         for finding in others[: room.named]:

@@ -1,4 +1,4 @@
-"""Cuts a document to what fits two screens.  It keeps the answer and the beginning of each table."""
+"""Cuts a document to a number of lines.  It keeps the answer and the beginning of each table."""
 
 from __future__ import annotations
 
@@ -11,16 +11,15 @@ from rich.console import Console, RenderableType
 from polyarch.report.document import Cell, Document, Grid, Row
 from polyarch.report.table import grid_lines, shown
 
-LINES = 96
-"""With the lines that the command adds, they are at most 100."""
-_ANSWER, _WARNINGS, _CELL = 18, 9, 7
+_ANSWER, _WARNINGS, _CELL = 6, 4, 7
 """The most lines for each."""
+_ROWS = 10
 _FIRST = 0.6
 """The share of the tables' lines that the first of them gets before the others get any."""
 _MORE = "What follows was shortened; --full prints all of it."
 
 
-def shortened(document: Document, width: int, lines: int = LINES) -> Document:
+def shortened(document: Document, width: int, lines: int) -> Document:
     """The document itself if it fits.  Its first table matters most."""
     if height(shown(document, width), width) <= lines:
         return document
@@ -66,7 +65,7 @@ class _Table:
 
     def grow(self, room: float) -> bool:
         """Take one more entry, if it needs no more than so many lines."""
-        if self.count == len(self.ends):
+        if self.count == min(len(self.ends), _ROWS):
             return False
         needed = 1 + height(grid_lines(self.beginning(self.count + 1), self.width), self.width)
         if fits := needed - self.height <= room:
