@@ -15,7 +15,7 @@ from polyarch.core.records import Record
 SECOND = 1_000_000_000
 CALM = SECOND // 10
 """The slice of a wait while the clock is left alone."""
-_PASSED, _SKEW, _SLICE, _GATE, _ALARM, _TIMERFD, _SLOTS = range(7)
+_PASSED, _SKEW, _SLICE, _GATE, _ALARM, _TIMERFD, _SOCKET_TIMEOUT, _SLOTS = range(8)
 _FIELDS, _SLOT_COUNT = 5, 256
 _RENEWED = 3
 
@@ -80,6 +80,11 @@ class Dial:
     def has_kernel_timers(self) -> bool:
         """Whether a program has a timer that keeps the real time."""
         return bool(self._words[_ALARM] or self._words[_TIMERFD])
+
+    @property
+    def has_socket_timeouts(self) -> bool:
+        """Whether a program has left the timeout of a read to the kernel, which keeps the real time."""
+        return bool(self._words[_SOCKET_TIMEOUT])
 
     def slots(self, within: int) -> list[Slot]:
         """Those that were renewed within this time.  The others are of ended or frozen threads."""

@@ -55,6 +55,13 @@ class Itinerary:
         return self._visits[_kind_of(sleeper)] < (_LONG_VISITS if sleeper.length >= _LONG else _VISITS)
 
 
+def next_tick(sleepers: Sequence[Sleeper], silence: float) -> float:
+    """The length of the next leap within a short wait, in which every deadline counts.  One that is hidden
+    behind an event loop's tick comes late by at most a quarter of the seconds of ``silence`` so far."""
+    timers = (sleeper.left for sleeper in sleepers if sleeper.length >= _SHORT)
+    return max(0.0, min([max(2 * _FINEST, silence / 4), *timers])) + _JUST_AFTER
+
+
 def _kind_of(sleeper: Sleeper) -> tuple[str, int]:
     """Threads come and go, but their waits keep their order of magnitude."""
     return sleeper.process, round(math.log2(sleeper.length))

@@ -44,6 +44,10 @@ class Reading(Record, frozen=True):
     """Those of the user's processes that have timers which no leap reaches."""
     is_restless: bool = False
     """Whether leaps no longer wait for the system to be quiet."""
+    is_busy: bool = False
+    """Whether the latest wait for that was in vain."""
+    has_socket_timeouts: bool = False
+    """Whether one of the user's processes gives up on calls in real time."""
 
 
 class Keeper:
@@ -68,6 +72,7 @@ class Keeper:
         self._is_quiet = is_quiet
         self._passed = self._set_back = self._waits_in_vain = 0
         self._slice = CALM
+        self._patience = _PATIENCE
 
     async def read(self) -> Reading:
         """The present state."""
@@ -78,7 +83,15 @@ class Keeper:
             for slot in dial.slots(self._slice + _ALIVE)
         )
         with_timers = (process for process, dial in self._programs.items() if dial.has_kernel_timers)
-        return Reading(time.time() + ahead, ahead, tuple(sleepers), tuple(with_timers), self._is_restless)
+        return Reading(
+            date=time.time() + ahead,
+            ahead=ahead,
+            sleepers=tuple(sleepers),
+            with_kernel_timers=tuple(with_timers),
+            is_restless=self._is_restless,
+            is_busy=self._waits_in_vain > 0,
+            has_socket_timeouts=any(dial.has_socket_timeouts for dial in self._programs.values()),
+        )
 
     async def set_date(self, ahead: float, skews: Mapping[str, float]) -> Reading:
         """Put the date so many seconds ahead of the real one.  ``skews``: further seconds, by process."""
@@ -87,8 +100,10 @@ class Keeper:
             dial.set_skew(round(skews.get(process, 0.0) * SECOND) - self._set_back)
         return await self.read()
 
-    async def begin(self) -> Reading:
-        """Make the sleepers attentive, which costs processor time until ``end``."""
+    async def begin(self, seconds: float = _PATIENCE) -> Reading:
+        """Make the sleepers attentive, which costs processor time until ``end``.  Quiet is not awaited for
+        longer than the ``seconds`` that are to pass."""
+        self._patience = min(seconds, _PATIENCE)
         slots, began = self._slots(self._dials.values()), time.monotonic_ns()
         brisk, self._waits_in_vain = max(_BRISK, _FOR_EACH * len(slots)), 0
         for dial in self._dials.values():
@@ -156,7 +171,7 @@ class Keeper:
         return self._waits_in_vain >= _RESTLESS
 
     async def _until_quiet(self) -> None:
-        until = time.monotonic() + (_HASTE if self._is_restless else _PATIENCE)
+        until = time.monotonic() + (_HASTE if self._is_restless else self._patience)
         while not await self._is_quiet():
             if time.monotonic() > until:
                 self._waits_in_vain += 1

@@ -18,6 +18,7 @@
 #include <sys/epoll.h>
 #include <sys/mman.h>
 #include <sys/select.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/time.h>
@@ -37,7 +38,7 @@ enum { OPEN, FORKS_ONLY, CLOSED }; /* whose timeouts may end */
 enum { FUTEX_WAIT = 0, FUTEX_WAIT_BITSET = 9, FUTEX_PRIVATE = 128, FUTEX_REALTIME = 256 };
 
 struct slot { int64_t thread, deadline, length, renewed, is_fork; };
-struct dial { int64_t passed, skew, slice, gate, has_alarm, has_timerfd; struct slot slots[SLOTS]; };
+struct dial { int64_t passed, skew, slice, gate, has_alarm, has_timerfd, has_socket_timeout; struct slot slots[SLOTS]; };
 struct wait { int64_t deadline, length; volatile struct slot *slot; };
 
 static struct dial unconnected = {.slice = NEVER};
@@ -375,4 +376,11 @@ int timerfd_settime(int file, int flags, const struct itimerspec *t, struct itim
         shifted.it_value = spec(moment > 0 ? moment : 1);
     }
     return real(file, flags, &shifted, old);
+}
+
+int setsockopt(int file, int level, int name, const void *value, socklen_t size) {
+    int result = kernel(SYS_setsockopt, file, level, name, (long)value, size, 0);
+    const struct timeval *t = value;
+    if (!result && level == SOL_SOCKET && name == SO_RCVTIMEO && (t->tv_sec || t->tv_usec)) dial->has_socket_timeout = 1;
+    return result;
 }
