@@ -140,9 +140,13 @@ class Lab(Commander):
         """The open connections."""
         return msgspec.convert(await self.ask("connections"), list[Connection])
 
-    async def steer(self, avoided: Sequence[str]) -> bool:
-        """Give these instances no further requests.  Returns whether a connection was closed for that."""
-        return bool(await self.ask("steer", avoided=avoided))
+    async def steer(self, avoided: Sequence[str], *, keeps_streams: bool = False) -> bool:
+        """See ``Operations.steer``."""
+        return bool(await self.ask("steer", avoided=avoided, keeps_streams=keeps_streams))
+
+    async def close_idle(self, sources: Sequence[str], target: str) -> int:
+        """See ``Operations.close_idle``."""
+        return int(await self.ask("close_idle", sources=sources, target=target))
 
     async def detour(self, name: str, target: str, port: int, sources: Sequence[str]) -> str:
         """See ``Operations.detour``."""

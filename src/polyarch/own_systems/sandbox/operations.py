@@ -60,8 +60,12 @@ class Operations(Protocol):
         """Prepare a kill that looks like ``docker kill``: the name of the process will be unknown, and
         connections to its address will get no answer.  ``has_peers``: whether others can do its work."""
 
-    async def steer(self, avoided: Sequence[str]) -> bool:
-        """Give these instances no further requests.  Returns whether a connection was closed for that."""
+    async def steer(self, avoided: Sequence[str], *, keeps_streams: bool = False) -> bool:
+        """Give these instances no further requests.  Returns whether a connection was closed for that.
+        ``keeps_streams``: whether the connections stay that have been used since the previous call."""
+
+    async def close_idle(self, sources: Sequence[str], target: str) -> int:
+        """Close the idle connections of these processes to another.  Returns their number."""
 
     async def detour(self, name: str, target: str, port: int, sources: Sequence[str]) -> str:
         """Lead these processes' new connections to a port elsewhere.  Returns the path of the Unix socket

@@ -36,13 +36,13 @@ from polyarch.own_systems.sandbox.obstacles import Blocked, Obstacles
 from polyarch.own_systems.sandbox.power.disks import Disks
 from polyarch.own_systems.sandbox.processes import BINDS, CRASHES, Instance
 from polyarch.own_systems.sandbox.routing import Routing
+from polyarch.own_systems.sandbox.steering import Steering
 from polyarch.own_systems.sandbox.timing import Timing
 from polyarch.own_systems.sandbox.tracers import Tracers
 from polyarch.own_systems.stacks.hooks import has_hooks, hook_files, hook_variables
 from polyarch.own_systems.stand_ins.hosts import StandIns
 from polyarch.own_systems.stand_ins.trust import VARIABLES, local_bundles
 from polyarch.runtimes.component import ComponentError
-from polyarch.runtimes.links.steering import steer
 from polyarch.runtimes.links.wires import REMEMBERED, Wire, Wires
 from polyarch.runtimes.supervise import kernel
 from polyarch.runtimes.supervise.guardian import Janitor
@@ -61,7 +61,7 @@ def _address(network: str, number: int) -> str:
     return f"{network}.{number // 250}.{number % 250 + 1}"
 
 
-class Laboratory(Routing, Data, Timing):
+class Laboratory(Routing, Data, Timing, Steering):
     """All instances, and the wires between them."""
 
     mode = "namespaces"
@@ -559,9 +559,6 @@ class Laboratory(Routing, Data, Timing):
 
     async def do_ports(self, process: str) -> list[int]:
         return sorted(self.instances[process].ports)
-
-    async def do_steer(self, avoided: list[str]) -> bool:
-        return steer(self.wires, avoided, CLIENT)
 
     async def do_disturb(self, rules: list[Any]) -> None:
         self.wires.disturb(msgspec.convert(rules, list[Rule]))

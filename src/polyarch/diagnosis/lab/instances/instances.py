@@ -42,11 +42,12 @@ class Instances:
         """The files that could not be removed, as in an image without ``rm``."""
         self._avoided: list[str] | None = None
 
-    async def steer(self, instance: int) -> None:
-        """Send all further requests to this instance of each program."""
-        if (others := self.avoided_for(instance)) != self._avoided:
+    async def steer(self, instance: int, *, anew: bool = False, keeps_streams: bool = False) -> None:
+        """Send all further requests to this instance of each program.  Streams that are to be kept must have
+        been opened just after steering ``anew``."""
+        if (others := self.avoided_for(instance)) != self._avoided or anew:
             self._avoided = others
-            if await self.operations.steer(others):
+            if await self.operations.steer(others, keeps_streams=keeps_streams):
                 await asyncio.sleep(_NOTICED)
 
     def avoided_for(self, instance: int) -> list[str]:

@@ -32,10 +32,10 @@ from polyarch.own_systems.sandbox.engine.tunnel import Tunnel
 from polyarch.own_systems.sandbox.messages import CLIENT, Rule, Usage
 from polyarch.own_systems.sandbox.operations import Connection, connections_of, latest_traffic
 from polyarch.own_systems.sandbox.sealing import stopped_hosts
+from polyarch.own_systems.sandbox.steering import Steering
 from polyarch.own_systems.stand_ins.hosts import StandIns
 from polyarch.own_systems.stand_ins.records import OutsideHost, StandInSettings
 from polyarch.runtimes.component import ComponentError
-from polyarch.runtimes.links.steering import steer
 from polyarch.runtimes.links.wires import Wire, Wires
 
 DOORS = "/doors"
@@ -70,7 +70,7 @@ class _Intercepting(Wire):
         return None
 
 
-class Hub:
+class Hub(Steering):
     """The networks of all processes, and the wires between them."""
 
     keeper: Keeper
@@ -305,9 +305,6 @@ class Hub:
     async def do_withdraw(self, process: str) -> None:
         self.withdrawn |= {process} & self.networks.keys()
         self.drop_packets()
-
-    async def do_steer(self, avoided: list[str]) -> bool:
-        return steer(self.wires, avoided, CLIENT)
 
     async def do_connections(self) -> list[Connection]:
         return connections_of(self.wires)

@@ -41,9 +41,13 @@ class Spares:
                 container.down.set()
         return [container for container in self.containers.values() if not container.down.is_set()]
 
-    async def steer(self, avoided: Sequence[str]) -> bool:
-        """Give these instances no further requests.  Returns whether a connection was closed for that."""
-        return bool(await self.hub.ask("steer", avoided=avoided))
+    async def steer(self, avoided: Sequence[str], *, keeps_streams: bool = False) -> bool:
+        """See ``Operations.steer``."""
+        return bool(await self.hub.ask("steer", avoided=avoided, keeps_streams=keeps_streams))
+
+    async def close_idle(self, sources: Sequence[str], target: str) -> int:
+        """See ``Operations.close_idle``."""
+        return int(await self.hub.ask("close_idle", sources=sources, target=target))
 
     async def own_files(self, process: str) -> list[str]:
         """The files that a process has written outside its volumes."""
