@@ -12,6 +12,7 @@ SCENES = {
     "token": ("replicas", [ORDER, "GET /me"], "clock-skew"),
     "names": ("replicas", ["PUT /name/ada", "PUT /name/bob"], "clock-skew"),
     "payment": (None, [ORDER, PAYMENT], "after-expiry"),
+    "overlap": (None, [ORDER, PAYMENT], "timer-race"),
     "reservation": (None, [ORDER, PAYMENT], "expiry-error"),
     "refund": (None, [ORDER], "timer-twice"),
     "night": (None, [ORDER], "timer-skipped"),
@@ -20,9 +21,9 @@ SCENES = {
 OF_TIME = "both-timers", "lease-", "clock-", "after-expiry", "expiry-", "timer-"
 
 
-def broken(tmp_path, monkeypatch, scene, *, on="local", sound=False, **options):
+def broken(tmp_path, monkeypatch, scene, *, on="local", sound=False, journey=None, **options):
     project = shutil.copytree(Path(__file__).parent / "systems/projects/timers", tmp_path / "timers")
-    architecture, journey, _ = SCENES[scene]
+    architecture, journey = (None, journey) if journey else SCENES[scene][:2]
     (project / "polyarch.yaml").write_text(f"journey: [{', '.join(journey)}]\n")
     monkeypatch.setenv("SCENE", scene)
     monkeypatch.setenv("SOUND", "1" * sound)

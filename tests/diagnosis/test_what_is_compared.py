@@ -182,12 +182,13 @@ def test_a_timer_has_not_heard_of_any_request(caller, polled, is_a_timer):
     [
         ("POST", 3, ""),
         ("GET", 4, "it changes 4 rows, and at most 3 are compared"),
-        ("WS", 1, "messages on a WebSocket are not sent again"),
+        ("WS", 1, ""),
     ],
 )
 def test_a_write_that_cannot_be_tested_says_why(monkeypatch, method, rows, reason):
     monkeypatch.setattr(watching, "MOST_CHANGES", 3)
     visitor = MagicMock(context=Context(), watch=AsyncMock(), fetch=AsyncMock(return_value=False))
+    visitor.skipped = visitor.poll_interval = 0.0
     visitor.subject.operations, visitor.calls.return_value = AsyncMock(), ()
     visitor.changes.read = AsyncMock(side_effect=[[], [row("notes", number) for number in range(rows)]])
     visitor.stopped_gap = AsyncMock(return_value="")

@@ -3,13 +3,13 @@
 import pytest
 from msgspec.structs import replace
 
-from passing_time import SCENES, broken, causes
+from passing_time import ORDER, PAYMENT, SCENES, broken, causes
 from polyarch.diagnosis.checks.repairs import is_gone
 from polyarch.diagnosis.findings.record import Finding
 
 pytestmark = [pytest.mark.systems, pytest.mark.usefixtures("namespaces")]
 
-IN_CI = "fee", "payment"
+IN_CI = "fee", "payment", "overlap"
 EACH = [pytest.param(scene, marks=() if scene in IN_CI else pytest.mark.further) for scene in SCENES]
 
 
@@ -28,6 +28,16 @@ def test_its_twin_is_not_blamed(tmp_path, monkeypatch, scene):
     else:
         assert "timers" in found.calls.made
         assert not any("unknown" in sentence or "not " in sentence for sentence in found.calls.timers)
+
+
+@pytest.mark.parametrize("sound", [False, True], ids=["bug", "twin"])
+def test_the_work_of_a_poller_belongs_to_the_request_that_fed_it(tmp_path, monkeypatch, sound):
+    journey = [ORDER, PAYMENT, "GET /me", "GET /me"]
+    found = broken(tmp_path, monkeypatch, "poller", sound=sound, journey=journey)
+    errors = [(finding.kind, finding.request) for finding in found.findings if finding.severity == "error"]
+    assert errors == ([] if sound else [("twice", PAYMENT)]), found.text()
+    assert [write.request for write in found.calls.tested] == [ORDER, PAYMENT]
+    assert found.exit_code == (0 if sound else 1), found.text()
 
 
 @pytest.mark.further

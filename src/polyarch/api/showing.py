@@ -183,8 +183,6 @@ class Showing:
         self.notes += [f"At the port of {name or front}, {what}" for name, what in ports.obstacles]
         self.dropped = {name or front: what for name, what in ports.obstacles}
         self.dropped |= dict.fromkeys(ports.unanswered, "it got a stream or no answer")
-        for name, what in relay.unrecorded.items():
-            self.dropped[redacted(name)] = f"it is {what}, whose messages are no steps of the journey"
         if not relay.exchanges:
             for end in await subject.sandbox.ended():
                 if end.status:

@@ -36,12 +36,14 @@ def test_a_cookie_that_an_image_renews_makes_no_new_person():
     assert [step["user"] for step in steps] == ["person-1", "person-2", "person-1", "person-2"]
 
 
-def test_a_socket_and_a_stream_are_named_without_their_tokens():
+def test_a_stream_and_each_message_on_a_socket_are_steps():
     async def serve(request):
         if "upgrade" not in request.headers:
-            return web.Response(text="data: 1\n\n", content_type="text/event-stream")
+            return web.Response(text="data: 1\n\ndata: 2\n\n", content_type="text/event-stream")
         await (socket := web.WebSocketResponse()).prepare(request)
-        await socket.close()
+        await socket.send_str("hello")
+        async for message in socket:
+            await socket.send_str(repr(message.data))
         return socket
 
     async def record():
@@ -49,13 +51,25 @@ def test_a_socket_and_a_stream_are_named_without_their_tokens():
         await web.TCPSite(server, "127.0.0.1", 0).start()
         await (relay := Relay({"": Door(server.addresses[0][1])})).open()
         async with aiohttp.ClientSession(relay.addresses[""]) as browser:
-            await (await browser.get("/events")).read()
-            await (await browser.ws_connect("/chat/9f8e7d6c5b4a39281706f5e4d3c2b1a0")).close()
+            assert await (await browser.get("/events")).text() == "data: 1\n\ndata: 2\n\n"
+            await (await browser.post("/answers")).read()
+            async with browser.ws_connect("/chat") as socket:
+                assert await socket.receive_str() == "hello"
+                await socket.send_str("text")
+                assert await socket.receive_str() == "'text'"
+                await socket.send_bytes(b"\xff")
+                await socket.receive_str()
         await relay.close()
         await server.cleanup()
-        return relay.unrecorded
+        return [(str(one), one.body, one.response.body, one.is_asset) for one in relay.exchanges]
 
-    assert asyncio.run(record()) == {"GET /events": "an event stream", "WS /chat/*": "a WebSocket"}
+    assert asyncio.run(record()) == [
+        ("GET /events", b"", b"1", False),
+        ("POST /answers", b"", b"2", False),
+        ("WS /chat", b"", b"hello", False),
+        ("WS /chat", b"text", b"'text'", False),
+        ("WS /chat", b"\xff", b"b'\\xff'", False),
+    ]
 
 
 @pytest.mark.parametrize(

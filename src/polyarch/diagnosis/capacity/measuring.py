@@ -132,7 +132,7 @@ class _Rounds:
         self.examination, self.known, self.origin = examination, examination.known, examination.stage.origin
         self.deadline, self.falling, self.unmeasured = deadline, 0.0, list[str]()
         self.is_compiling = False
-        accepted = (step for step in self.known.steps if step.seen.answers[0].accepted)
+        accepted = (step for step in self.known.steps if step.seen.answers[0].accepted and not step.is_stream)
         self.usual = {step: runs for step in accepted if (runs := self.runs_of(step))}
         self.kinds = defaultdict[str, list[Shown]](list)
         for step in self.usual:
@@ -288,7 +288,9 @@ class _Rounds:
         return await self.origin.exchange(step, replace(sent, headers=headers))
 
     async def send(self, step: Shown) -> Response | None:
-        """Returns its answer if it has succeeded."""
+        """Returns its answer if it has succeeded.  A stream that stores nothing is left out."""
+        if step.is_stream and not step.seen.changes:
+            return None
         try:
             response = await self.exchange(step)
         except Failure:

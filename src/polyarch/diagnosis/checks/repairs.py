@@ -12,9 +12,8 @@ from polyarch.diagnosis.findings.record import INVARIANT, OF_WRITES, REPEATED_AM
 from polyarch.diagnosis.findings.request_names import is_called
 from polyarch.diagnosis.oracle.aims import BETWEEN_SERVICES, LOST_REPLY, LOST_REQUEST, RACE, TIMERS
 from polyarch.diagnosis.oracle.call_records import PROMISED, Calls
-from polyarch.diagnosis.oracle.passages import NO_SLOW_TIMER
+from polyarch.diagnosis.oracle.passages import NO_SLOW_TIMER, OF_TIME
 
-_OF_TIME = "timer-", "expiry-", "after-expiry"
 _OF_INSTANCES_IN_TIME = "timer-", "both-timers", "lease-expires", "clock-skew"
 """How the causes begin that only a moved clock can rule out: in a plain break, and in an architecture."""
 
@@ -76,7 +75,7 @@ def is_gone(old: Finding, found: Diagnosis) -> bool:
         if old.cause.startswith(_OF_INSTANCES_IN_TIME) and any(NO_SLOW_TIMER in row.because for row in rows):
             return False
         return is_ruled_out(old, found)
-    if old.cause.startswith(_OF_TIME):
+    if old.cause.startswith(OF_TIME):
         has_passed = TIMERS in (found.calls or Calls()).made
         return has_passed and (not old.call or _was_request_tested(old, found))
     if old.cause == INVARIANT:

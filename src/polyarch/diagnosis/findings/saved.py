@@ -18,6 +18,7 @@ from polyarch.core.records import Record
 from polyarch.core.redaction import redacted
 from polyarch.diagnosis.findings.record import INVARIANT, OF_WRITES, Finding, Kind
 from polyarch.diagnosis.oracle.aims import LOST_REPLY, RACE
+from polyarch.diagnosis.oracle.passages import OF_TIME
 from polyarch.experiment.results.stored import FINDING
 from polyarch.own_systems.workload.recording.links import route_words
 
@@ -75,7 +76,8 @@ def file_name(finding: Finding, *setting: object) -> str:
     )
     name = "-".join([finding.move or finding.kind, *words])
     question: tuple[object, ...] = finding.kind, finding.fault, requests
-    if finding.move or not finding.call or finding.kind not in OF_WRITES or finding.cause == INVARIANT:
+    has_a_cause_of_its_own = finding.cause == INVARIANT or finding.cause.startswith(OF_TIME)
+    if finding.move or not finding.call or finding.kind not in OF_WRITES or has_a_cause_of_its_own:
         question += finding.move, finding.cause, finding.service, finding.part
     fault, request = RACE if finding.kind == RACE else LOST_REPLY, f"POST /{'/'.join(words)}"
     spelled = [(finding.kind, fault, [request + end]) for end in ("", "/{unique}")]

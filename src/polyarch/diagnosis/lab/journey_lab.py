@@ -17,8 +17,10 @@ from polyarch.diagnosis.lab.instances import failures, steps, version_steps
 from polyarch.diagnosis.lab.instances.beginnings import start_together
 from polyarch.diagnosis.lab.instances.clock import library_for
 from polyarch.diagnosis.lab.instances.crossing import Crossing
+from polyarch.diagnosis.lab.instances.listening import listen
 from polyarch.diagnosis.lab.instances.stage import MoveStage
 from polyarch.diagnosis.lab.instances.version_stage import VersionStage
+from polyarch.diagnosis.lab.instances.waits import Waits
 from polyarch.diagnosis.lab.invariants import Invariants
 from polyarch.diagnosis.lab.journeys.background import Background
 from polyarch.diagnosis.lab.journeys.controls import Controls
@@ -90,7 +92,6 @@ class JourneyLab(RequestLab):
         self.source, subject = source, Subject(trial)
         stores, seed = Stores(subject), trial.question.seed
         self.visitor = Visitor(stores, Scripted(trial), seed, configured_alike(subject))
-        self.visitor.hasten = lambda x: self.stage.clock.hasten(x)
         self.watcher = trial.perform(self._watcher)
         self.journey, self.origin = self.watcher.journey, Rewound(self.watcher)
         super().__init__(VisitRunner(trial, self.origin), Invariants(trial, stores, repeat))
@@ -119,6 +120,11 @@ class JourneyLab(RequestLab):
         """The instances of its programs."""
         return MoveStage(self.origin)
 
+    @functools.cached_property
+    def waits(self) -> Waits:
+        """Those that its clock can skip."""
+        return Waits(self.stage.clock)
+
     # -- the journey --------------------------------------------------------------------------------------
 
     def play(self, after_the_setup: Callable[[], Coroutine[Any, Any, None]] | None = None) -> None:
@@ -127,6 +133,8 @@ class JourneyLab(RequestLab):
         is_for_visits = not (source.people or source.journey or source.is_explored)
         wait(self.visitor.find_stores)
         wait(lambda: self.watcher.until_migrated(self.trial.phase))
+        self.visitor.waits = self.waits
+        self.trial.perform(self.watcher.pollers.find)
         wait(lambda: playing.setup(setup if is_for_visits else setup.for_a_journey()))
         if after_the_setup:
             wait(after_the_setup)
@@ -145,6 +153,7 @@ class JourneyLab(RequestLab):
         self.play(after_the_setup)
         self.ended = time.monotonic()
         self.after_the_journey()
+        self.stage.clock.inspect_again()
         self.trial.phase("watching the idle system")
         background = Background(self.watcher, self.workers)
         wait(background.watch_the_end)
@@ -195,6 +204,11 @@ class JourneyLab(RequestLab):
             case steps.Send():
                 self.trial.phase(f"{self.doing}: {step.step.name}")
                 return perform(lambda x: self.stage.send(x, step))
+            case steps.Fetch():
+                return wait(lambda: self.stage.fetch(step))
+            case steps.Listen():
+                self.trial.phase(f"{self.doing}: listening to {step.stream.name}")
+                return perform(lambda x: listen(x, self.stage, step))
             case steps.Restart():
                 return perform(lambda x: self.stage.restart(x, step))
             case steps.Restore(state):
@@ -218,9 +232,11 @@ class JourneyLab(RequestLab):
             case steps.StartAnew(calls):
                 return start_together(self.trial.question, calls)
             case steps.Attach(component):
+                self.waits.is_suspended = True
                 return wait(lambda: self._components.enter_async_context(component(self.visitor.stores)))
             case steps.Detach():
-                return wait(self._components.aclose)
+                self.rest()
+                return None
             case steps.Operate(action):
                 return wait(action)
             case failures.Endure():
@@ -260,6 +276,7 @@ class JourneyLab(RequestLab):
 
     def rest(self) -> None:
         self.subject.wait(self._components.aclose)
+        self.waits.is_suspended = False
 
 
 async def _awaiting(work: Awaitable[None]) -> None:

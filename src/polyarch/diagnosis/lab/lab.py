@@ -7,6 +7,7 @@ from typing import Any, TypeVar, cast
 
 from polyarch.diagnosis.lab import steps
 from polyarch.diagnosis.lab.invariants import Invariants
+from polyarch.diagnosis.lab.journeys.idle_connections import send_after_closing
 from polyarch.diagnosis.lab.journeys.memories import read_around
 from polyarch.diagnosis.lab.runner.perform import VisitRunner
 from polyarch.diagnosis.lab.runner.plans import Plan
@@ -76,6 +77,9 @@ class RequestLab(Lab):
             case steps.ReadAround(write, page):
                 self.trial.phase(f"reading {page.name} after {write.name}")
                 return self.trial.perform(lambda x: read_around(x, runner.origin, write, page))
+            case steps.SendAfterClosing(shown, call):
+                self.trial.phase(f"closing the idle connections to {call.callee}")
+                return self.trial.perform(lambda x: send_after_closing(x, runner.origin, shown, call))
             case steps.CheckInvariants(premise):
                 self.invariants.look(premise)
             case steps.LearnMore(request, seen):

@@ -12,6 +12,7 @@ from polyarch.diagnosis.findings.record import Finding
 from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.runner.learning import Request
 from polyarch.diagnosis.lab.runner.plans import Patience, Plan, Sequel, no_patience, no_sequel
+from polyarch.diagnosis.oracle.aims import Call
 from polyarch.diagnosis.oracle.checkers.pages import PageDifference, Readings
 from polyarch.diagnosis.oracle.observation import Observation
 from polyarch.diagnosis.oracle.usual.requests import Usual
@@ -77,6 +78,14 @@ class ReadAround(Step[Readings | None]):
 
     write: Shown
     page: Shown
+
+
+@dataclasses.dataclass(frozen=True)
+class SendAfterClosing(Step[int | None]):
+    """Close the idle connections on the link of a call, and send a step.  Gives its status if it fails."""
+
+    step: Shown
+    call: Call
 
 
 @dataclasses.dataclass(frozen=True)

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from polyarch.core import Response
 from polyarch.diagnosis.oracle.aims import Call
 from polyarch.diagnosis.oracle.observation import Answer, Context, Observation, Timed
 from polyarch.diagnosis.oracle.usual.facts import TIME, Fact, Kind, facts_of
@@ -19,6 +20,8 @@ WINDOW = 6.0
 """Seconds in which each tick of a quick timer is seen.  Many run every five."""
 NO_SLOW_TIMER = f"has no timer slower than {WINDOW:.0f} s"
 """The condition on a service whose clock has not moved."""
+OF_TIME = "timer-", "expiry-", "after-expiry"
+"""How the causes of findings begin that need a passage of time."""
 
 
 class Moment(NamedTuple):
@@ -40,6 +43,8 @@ class Passage(NamedTuple):
     """Whether its fault has met its call."""
     is_cut_short: bool = False
     """Whether a leap has ended a program or its session, and with that the passage."""
+    response: Response | None = None
+    """The answer to the request that was sent while a timer was held."""
 
     @property
     def calls(self) -> list[Timed]:

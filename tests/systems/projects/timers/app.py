@@ -1,5 +1,6 @@
 """Bugs that need time, one for each SCENE.  SOUND repairs it."""
 
+import contextlib
 import http.server
 import os
 import socket
@@ -8,6 +9,7 @@ import time
 
 SCENE, SOUND = os.environ["SCENE"], bool(os.environ.get("SOUND"))
 DAY = 86400
+ORDER = threading.Lock()
 
 
 def redis(*words):
@@ -41,8 +43,18 @@ def take_the_fee():
 
 
 def cancel_if_unpaid():
-    if is_older("placed", 1200) and redis("HGET", "order", "state") == "new":
-        redis("HSET", "order", "state", "cancelled")
+    with ORDER if SOUND or SCENE != "overlap" else contextlib.nullcontext():
+        if is_older("placed", 1200) and redis("HGET", "order", "state") == "new":
+            redis("HSET", "order", "state", "cancelled")
+
+
+def ship():
+    if redis("HGET", "order", "state") == "paid" and not redis("GET", "shipped"):
+        if SOUND:
+            redis("MSET", "shipped", "yes", "parcels", 1)
+        else:
+            redis("INCR", "parcels")
+            redis("SET", "shipped", "yes")
 
 
 def refund():
@@ -79,9 +91,10 @@ def serve(line):
     elif line == "POST /payment":
         if SCENE == "reservation" and not redis("GET", "seat"):
             return 410 if SOUND else 500
-        if SOUND and redis("HGET", "order", "state") == "cancelled":
-            return 409
-        redis("HSET", "order", "state", "paid")
+        with ORDER:
+            if (SOUND or SCENE == "overlap") and redis("HGET", "order", "state") == "cancelled":
+                return 409
+            redis("HSET", "order", "state", "paid")
     elif line == "GET /me":
         return 200 if float(redis("GET", "placed")) <= time.time() + 60 * SOUND else 401
     elif line.startswith("PUT /name/"):
@@ -107,6 +120,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
 TIMERS = {
     "fee": (60, take_the_fee),
     "payment": (2, cancel_if_unpaid),
+    "overlap": (30, cancel_if_unpaid),
+    "poller": (2, ship),
     "refund": (30, refund),
     "lease": (30, invoice),
     "night": (until_the_night, lambda: redis("SET", "report", "written")),

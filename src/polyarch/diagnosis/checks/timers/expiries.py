@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from functools import partial
 
 from msgspec.structs import replace
 
 from polyarch.diagnosis.checks.timers.day import Day
+from polyarch.diagnosis.checks.timers.races import overwriting_call
 from polyarch.diagnosis.engine.experiment import Conclusion, Finished, NotApplicable
 from polyarch.diagnosis.engine.steps import Doubt, Remark, Report
 from polyarch.diagnosis.findings.record import Finding, Severity
@@ -58,6 +60,8 @@ def expire_before(day: Day, write: Shown, places: set[Place]) -> Steps[Conclusio
     if not usual.page.is_accepted:
         yield Remark(f"{write.name} was not sent after an expiry, because a day has ended its session.")
         return NotApplicable()
+    if call := (yield from overwriting_call(day, *late, partial(_ending_of, day, write))):
+        yield Report(_about_a_race(day, write, late[0], call))
     if finding := _judge(day, usual, *late):
         again = yield from _after_an_expiry(day, write, places)
         repeated = again and _judge(day, usual, *again)
@@ -100,6 +104,24 @@ def _ends(day: Day, write: Shown, change: Change) -> bool:
     if change.before is None:
         return False
     return change.after is None or bool(_new_states(day, write, change))
+
+
+def _ending_of(day: Day, write: Shown, change: Change) -> object:
+    if not _ends(day, write, change):
+        return None
+    states = _new_states(day, write, change) if change.after else ()
+    return change.store, change.table, change.key, frozenset((one.kind, one.cells) for one in states)
+
+
+def _about_a_race(day: Day, write: Shown, expiry: Moment, call: Call) -> Finding:
+    change = expiry.changes[0]
+    fact = (_new_states(day, write, change) if change.after else facts_of([change], (), ()))[0]
+    evidence = (
+        f"If {write.name} comes after a timer of {call.caller} has looked at its row, but before its "
+        f"{call.name}, it succeeds, and {told(fact.kind, fact.cells, 0, 1)} all the same."
+    )
+    advice = "Let the timer's write check the row's state again, or lock the row when it is read."
+    return _finding(write, "timer-race", "A timer overwrites a request", evidence, advice, "error")
 
 
 def _new_states(day: Day, write: Shown, change: Change) -> list[Fact]:

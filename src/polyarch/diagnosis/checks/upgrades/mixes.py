@@ -9,6 +9,7 @@ from polyarch.diagnosis.checks.architectures.findings import finding, some
 from polyarch.diagnosis.checks.upgrades import remedies
 from polyarch.diagnosis.checks.upgrades.findings import Setting, report
 from polyarch.diagnosis.checks.upgrades.forms import form_change
+from polyarch.diagnosis.checks.upgrades.open_pages import breaks_open_pages
 from polyarch.diagnosis.checks.upgrades.plays import Fault, Play, confirmed, faults_in
 from polyarch.diagnosis.checks.upgrades.references import Phase, Turn, Versions
 from polyarch.diagnosis.engine.steps import Report, Withhold
@@ -41,6 +42,8 @@ def both_versions(known: Versions) -> Steps[str]:
         if faults:
             yield from report(known, play, faults, setting)
             return ""
+    if (yield from breaks_open_pages(known, _with_workers(known, NEW, []).processes)):
+        return ""
     return f"each uses what the other wrote, in {counted(len(mixes), 'combination')}"
 
 

@@ -7,11 +7,13 @@ import contextlib
 import os
 from collections.abc import Iterable
 
+from polyarch.core import Response
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.lab.instances import steps
 from polyarch.diagnosis.lab.instances.instances import Instances
+from polyarch.diagnosis.lab.journeys.rewinding import Rewound
 from polyarch.diagnosis.lab.journeys.safety import why_kept_back
-from polyarch.diagnosis.lab.runner.visits import QUIET, Visitor
+from polyarch.diagnosis.lab.runner.visits import Visitor
 from polyarch.diagnosis.lab.subject import awaited
 from polyarch.diagnosis.oracle.aims import AT_A_CALL, KILLED, OF_THE_REQUEST
 from polyarch.diagnosis.oracle.observation import Timed
@@ -27,10 +29,10 @@ SWITCH = "POLYARCH_CLOCK"
 """The variable that keeps the library out of the programs if it is ``off``."""
 _APART = 10.0
 """Seconds between two stops that belong to different moments.  Instances start closer together."""
-_SLOW_JOB, _MOST_HASTENED = 20.0, 200.0
-"""Seconds that a silent worker gets for its job, and that all get together, since tokens expire."""
 _AFTER_A_CALL = 0.01
 """Seconds of silence before the next leap."""
+_LOCKED_OUT = 2.0
+"""Seconds after which a request is taken to wait for the timer that is held."""
 
 
 def library_for(runtime: str) -> str:
@@ -44,12 +46,12 @@ def library_for(runtime: str) -> str:
 class Clock:
     """That of one copy."""
 
-    def __init__(self, visitor: Visitor, instances: Instances) -> None:
+    def __init__(self, origin: Rewound, instances: Instances) -> None:
+        self.origin, visitor = origin, origin.visitor
         self.visitor, self.subject, self.instances = visitor, visitor.subject, instances
         self.operations = instances.operations
         self._skews: dict[str, float] = {}
         self._is_ahead = False
-        self._hastened = 0.0
         self.at_work: set[str] = set()
         """The services whose timers have changed data."""
         self._ignoring: dict[tuple[str, str], list[str]] = {}
@@ -66,14 +68,14 @@ class Clock:
         return ""
 
     async def set_back(self) -> None:
-        """Return to the real date, in which all states of the journey were taken."""
+        """Return to the date that it would be if no day had passed, and all waits had been real."""
         if self._is_ahead:
-            await self.operations.clock("set_date", 0.0, self._skews)
+            await self.operations.clock("set_date", self.visitor.skipped, self._skews)
             self._is_ahead = False
 
     async def skew(self, order: steps.Skew) -> bool:
         """See ``Skew``."""
-        if self.obstacle or await self._unmoved(self._programs()):
+        if self.obstacle or await self.unmoved():
             return False
         self._skews = {f"{name}-{order.instance}": order.seconds for name in self.instances.doubled}
         self._is_ahead = True
@@ -85,7 +87,13 @@ class Clock:
         parts = (name for name in running if service_of(name) in self.subject.parts)
         return [name for name in parts if not self.subject.services[service_of(name)].what]
 
-    async def _unmoved(self, processes: Iterable[str]) -> list[tuple[str, str]]:
+    def inspect_again(self) -> None:
+        """Forget which programs keep the real time.  A start script may have run another since."""
+        self._ignoring.clear()
+
+    async def unmoved(self) -> list[tuple[str, str]]:
+        """The running programs that keep the real time, each with the reason."""
+
         async def inspect(process: str) -> list[tuple[str, str]]:
             name = service_of(process)
             key = name, repr(self.subject.services[name].of_instance(int(process.rpartition("-")[2])))
@@ -93,9 +101,8 @@ class Clock:
                 self._ignoring[key] = await self.operations.unmoved(process)
             return [(name, why) for why in self._ignoring[key][:1]]
 
-        return [
-            *dict.fromkeys(pair for own in await asyncio.gather(*map(inspect, processes)) for pair in own)
-        ]
+        found = await asyncio.gather(*map(inspect, self._programs()))
+        return [*dict.fromkeys(pair for own in found for pair in own)]
 
     async def advance(self, x: Experimenter, order: steps.Advance) -> Passage:
         """See ``Advance``."""
@@ -103,7 +110,7 @@ class Clock:
         if why := self.obstacle:
             unmoved = [*{service_of(name): why for name in programs}.items()]
         else:
-            unmoved = await awaited(self._unmoved(programs))
+            unmoved = await awaited(self.unmoved())
         await awaited(self.instances.freeze(order.frozen))
         down = [name for name in programs if service_of(name) in order.down]
         for name in down:
@@ -124,26 +131,8 @@ class Clock:
             self.at_work.update(timed.call.caller for timed in moment.calls if may_write(timed.call.name))
         if await self.visitor.stopped_gap():
             unmoved += ((service_of(name), "a timer needs a host outside the run") for name in programs)
-        return Passage(log.moments, [*dict(reversed(unmoved)).items()], log.has_struck, log.is_cut_short)
-
-    async def hasten(self, x: Experimenter) -> bool:
-        """Skip a worker's wait in the middle of an observation.  Returns whether anything has happened.  The
-        date stays ahead, as it would after a real wait."""
-        if self.obstacle or self.visitor.joining or self._hastened >= _MOST_HASTENED:
-            return False
-        reading = await awaited(self.operations.clock("begin"))
-        itinerary = Itinerary(reading.date, _SLOW_JOB)
-        try:
-            while reading.date < itinerary.end:
-                stop = itinerary.next_stop(reading.date, reading.sleepers)
-                self._hastened += stop - reading.date
-                reading = await awaited(self.operations.clock("leap", stop))
-                if await self.visitor.look(x):
-                    return True
-        finally:
-            await awaited(self.operations.clock("end"))
-        await x.sleep(QUIET)  # the end of a program takes a moment to be reported
-        return await self.visitor.look(x)
+        unmoved = [*dict(reversed(unmoved)).items()]
+        return Passage(log.moments, unmoved, log.has_struck, log.is_cut_short, log.response)
 
     async def _travel(
         self, x: Experimenter, order: steps.Advance, log: _Log, *, is_close: bool
@@ -170,6 +159,8 @@ class Clock:
                         needs_stores = True
                         await awaited(self.operations.clock("leap", 0.0))
                     await self._strike(x, order, log)
+                    if log.response:
+                        break
                     reading = await awaited(self.operations.clock("read"))
             log.is_cut_short = bool(self.visitor.ended[ended:] or self.visitor.joining)
             await awaited(self.operations.clock("leap", 0.0))
@@ -189,6 +180,12 @@ class Clock:
                 await awaited(self.subject.programs[process].kill())
                 await self.visitor.look(x, "release")
                 await awaited(self.instances.start_processes([process]))
+            elif order.meanwhile:
+                exchange, until = x.spawn(self.origin.answer(order.meanwhile)), x.now + _LOCKED_OUT
+                while not exchange.done and x.now < until:
+                    await x.sleep(_AFTER_A_CALL)
+                await self.visitor.look(x, "release")
+                log.response = await exchange
 
     def _missed(self, reading: Reading, ended: Iterable[str], *, is_cut_short: bool) -> list[tuple[str, str]]:
         found = [(name, "it has exited while time passed") for name in ended]
@@ -208,6 +205,7 @@ class _Log:
         self.visitor, self.aim = visitor, order.aim
         self.moments: list[Moment] = []
         self.has_struck = self.is_cut_short = False
+        self.response: Response | None = None
         self._messages = 0
         self._known: set[object] = set()
 

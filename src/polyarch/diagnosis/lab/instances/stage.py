@@ -34,7 +34,7 @@ class MoveStage:
     @functools.cached_property
     def clock(self) -> Clock:
         """That of its programs and stores."""
-        return Clock(self.visitor, self.instances)
+        return Clock(self.origin, self.instances)
 
     async def restore(self, x: Experimenter, state: State) -> None:
         """Put the date and the stores back."""
@@ -84,31 +84,44 @@ class MoveStage:
         )
         return steps.Outcome(step, before, sent, response, page, seen, refusals)
 
+    async def fetch(self, order: steps.Fetch) -> Response:
+        await self.instances.steer(order.instance)
+        headers = order.page.sent.headers
+        kept = {name: value for name, value in headers.items() if name in ("host", "cookie", "authorization")}
+        try:
+            return await self.watcher.exchange(
+                order.page.step.service, Request("GET", order.target, b"", kept)
+            )
+        except Failure:
+            return Response(0)
+
     def substitutes(self, shown: Response, response: Response) -> dict[str, str]:
         """For each token of the answer that was shown, that of a later one."""
         return substitutes(shown, response)
 
     async def _exchange(self, x: Experimenter, step: Shown, sent: Request) -> tuple[Response, Answer]:
         assert not step.is_unsafe, f"{step.name} must not be sent again"
-        began = x.now
+        began = self.visitor.now(x)
         try:
             response = await self.origin.exchange(step, sent)
         except Failure:
             response = Response(0)
+        seconds = self.visitor.now(x) - began
         return response, Answer(
-            step.name, "accepted" if step.accepts(response) else "error", str(response.status), x.now - began
+            step.name, "accepted" if step.accepts(response) else "error", str(response.status), seconds
         )
 
     async def hold(self, x: Experimenter, order: steps.Send, exchange: Task) -> bool:
         """Returns whether the call stays held, because the answer has come first and its caller is frozen."""
-        visitor, since = self.visitor, x.now
-        while x.now < since + order.seconds:
+        visitor, since = self.visitor, self.visitor.now(x)
+        while visitor.now(x) < since + order.seconds:
             if order.frozen and exchange.done:
                 return True
             was_struck = bool(visitor.hits)
-            await x.sleep(LOOK / 5)
+            if not (was_struck and exchange.done and await visitor.skip_to_news(x, since + order.seconds)):
+                await x.sleep(LOOK / 5)
             await visitor.look(x)
             if not was_struck and (visitor.hits or not exchange.done):
-                since = x.now
+                since = visitor.now(x)
         await visitor.look(x, "release")
         return False

@@ -97,6 +97,28 @@ class Send(Step[Outcome]):
 
 
 @dataclass(frozen=True)
+class Fetch(Step[Response]):
+    """Ask an instance for a file that a page names.  The status is 0 if there is no answer."""
+
+    page: Outcome
+    target: str
+    instance: int
+
+
+@dataclass(frozen=True)
+class Listen(Step[list[bytes] | None]):
+    """Give the messages that a stream gets during a write, or None if it does not stay open.  The stores
+    are put back afterwards."""
+
+    stream: Shown
+    instance: int
+    write: Send | None
+    seconds: float
+    """For which it goes on listening, unless it has enough."""
+    is_enough: Callable[[Sequence[bytes]], bool] = bool
+
+
+@dataclass(frozen=True)
 class Advance(Step[Passage]):
     """Let time pass without any request.  The next ``Restart`` or ``Restore`` sets the date back."""
 
@@ -111,6 +133,8 @@ class Advance(Step[Passage]):
     """The services that are killed first, and started again at the end."""
     aim: Aim | None = None
     """A fault at a timer's call.  One that holds it lasts until the end."""
+    meanwhile: Shown | None = None
+    """A request that is sent while that call is held.  The passage ends with it."""
 
 
 @dataclass(frozen=True)

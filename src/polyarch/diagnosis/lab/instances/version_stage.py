@@ -121,7 +121,7 @@ class VersionStage(MoveStage):
     async def relieve(self, x: Experimenter, order: steps.Relieve) -> Outcome:
         others = self.instances.running()
         await awaited(self.instances.start_processes([*order.processes]))
-        self.visitor.active = x.now
+        self.visitor.active = self.visitor.now(x)
         seen = await self.visitor.settled(x, order.outcome.seen, QUIET, order.patience)
         await awaited(self.instances.keep_only(others))
         return order.outcome._replace(seen=seen)

@@ -104,7 +104,7 @@ class Background:
             for request in requests:
                 failed = await awaited(changes.rewind(request.before.stores))
                 if failed.keys() <= {*changes.shared, *changes.brokers}:
-                    await x.sleep(seconds)
+                    await self.visitor.sleep(x, seconds)
                     await awaited(changes.read())
                     request.before = request.before._replace(stores=changes.mark())
         finally:

@@ -76,6 +76,7 @@ async def _sent(watcher: Watcher, step: Relayed, tokens: dict[str, str]) -> Resp
     )
     patient = replace(sent, headers={**sent.headers, TIMEOUT: str(FOR_A_REQUEST)})
     async with watcher.relayed(asked):
+        patient = watcher.journey.shown[-1].in_its_conversation(patient, {})
         with contextlib.suppress(Failure):
             asked.response = await watcher.exchange(step.service, patient)
     return asked.response

@@ -300,17 +300,18 @@ class Rewound:
     async def repeat(self, x: Experimenter, shown: Shown) -> Response:
         """Send a request that is not observed, and take the tokens from its answer."""
         await self.visitor.watch(x)
-        response = await self._answer(shown)
+        response = await self.answer(shown)
         if response.status == shown.response.status or shown.accepts(response):
             self.substitutes |= substitutes(shown.response, response)
         if shown.usual.later and not shown.is_read:
-            await self.visitor.silence(x, self.stage.quiet + min(shown.usual.gap, KNOWN))
+            pause = max(min(shown.usual.gap, KNOWN), self.visitor.poll_interval)
+            await self.visitor.silence(x, self.stage.quiet + pause)
         return response
 
     # -- sending ------------------------------------------------------------------------------------------
 
-    async def _answer(self, shown: Shown) -> Response:
-        """Its status is 0 if there is none."""
+    async def answer(self, shown: Shown) -> Response:
+        """Send a step with the present tokens.  The status is 0 if there is no answer."""
         if shown.is_unsafe or not shown.response.status:
             return Response(0)
         try:
@@ -332,21 +333,22 @@ class Rewound:
         """Send a version of a step, with as much patience as that deserves."""
         seconds = PATIENCE + _SLOWER * shown.seen.answers[0].seconds
         request = replace(request, headers={**request.headers, TIMEOUT: str(seconds)})
+        request = shown.in_its_conversation(request, self.substitutes)
         return await awaited(self.watcher.exchange(shown.service, request))
 
     async def _send(self, x: Experimenter, request: Request, operation: Operation) -> Done:
-        shown, start = self._shown(request), x.now
+        shown, start = self._shown(request), self.visitor.now(x)
         assert not shown.is_unsafe, f"{shown.name} must not be sent again"
         done = functools.partial(Done, 0, shown.name, operation.arguments, start, start)
         try:
             response = await self._exchange(shown)
         except Failure as failure:
-            return done(x.now, "info", None, failure.code, failure.detail)
+            return done(self.visitor.now(x), "info", None, failure.code, failure.detail)
         if not shown.accepts(response):
-            return done(x.now, "info", None, f"http-{response.status}", "")
+            return done(self.visitor.now(x), "info", None, f"http-{response.status}", "")
         self._answered.append((shown, response))
         body = f"{response.headers.get('location', '')} {response.body.decode(errors='replace')}"
-        return done(x.now, "ok", {"status": response.status, "body": body}, "", "")
+        return done(self.visitor.now(x), "ok", {"status": response.status, "body": body}, "", "")
 
     # -- afterwards ---------------------------------------------------------------------------------------
 
@@ -392,7 +394,7 @@ class Rewound:
         are_independent = len(later) <= _SIDE_BY_SIDE and all(
             step.is_read and not is_lasting_write(step) for step in later
         )
-        reads = [x.spawn(self._answer(step)) for step in later] if are_independent else []
+        reads = [x.spawn(self.answer(step)) for step in later] if are_independent else []
         answers = [await read for read in reads]
         pages, failing = [], []
         needs_tokens = not all(step.is_read for step in later)
@@ -400,7 +402,7 @@ class Rewound:
             if answers:
                 response = answers.pop(0)
             else:
-                response = await (self.repeat(x, step) if needs_tokens else self._answer(step))
+                response = await (self.repeat(x, step) if needs_tokens else self.answer(step))
             if step.is_read and response.status >= 500:  # it may have got the connection that a fault broke
                 response = await self.repeat(x, step)
             elif 400 <= response.status < 500 and response.status != step.response.status:
@@ -415,7 +417,7 @@ class Rewound:
     async def _with_tokens(self, tokens: dict[str, str], refused: Shown) -> Response | None:
         """A page that has changed may have given a wrong substitute.  None if older tokens are no better."""
         latest, self.substitutes = self.substitutes, tokens
-        response = await self._answer(refused)
+        response = await self.answer(refused)
         self.substitutes = latest
         return response if refused.accepts(response) else None
 

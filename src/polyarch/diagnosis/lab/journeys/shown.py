@@ -28,10 +28,12 @@ from polyarch.diagnosis.oracle.usual.facts import Place
 from polyarch.diagnosis.oracle.usual.sent import is_write
 from polyarch.own_systems.workload.recording.exchanges import Exchange
 from polyarch.own_systems.workload.recording.slots import Slot, slots_of
+from polyarch.own_systems.workload.recording.substitutes import with_substitutes
+from polyarch.own_systems.workload.sending import streams
 from polyarch.own_systems.workload.sending.sessions import Session
 from polyarch.own_systems.workload.shapes import shape_of
-from polyarch.own_systems.workload.statuses import place_of
-from polyarch.own_systems.workload.templates import Template
+from polyarch.own_systems.workload.statuses import EVENTS, place_of
+from polyarch.own_systems.workload.templates import WEBSOCKET, Template
 from polyarch.own_systems.workload.visits import Manner, Script, Step
 from polyarch.runtimes.links.protocols.names import without_values
 
@@ -48,6 +50,8 @@ _SHORTEST = 3
 """Characters of a text that is not in a row by chance."""
 _NEAR = 20
 """Requests before a write among which its page is sought.  A browser fetches much beside each page."""
+_PREPARING = 8
+"""The first messages on a WebSocket that are sent before each later one, such as a subscription."""
 
 
 class State(NamedTuple):
@@ -110,7 +114,7 @@ class Shown(Request):
         super().__init__(journey, len(journey.shown), Step(request=line))
         self.service, self.sent, self.before = service, sent, before
         self.journey = journey
-        self.began = time.monotonic()
+        self.began = time.monotonic() + journey.visitor.skipped
         self.response = Response(0)
         self.renewed: Mapping[str, str] = {}
         """The values of its cookies that assets have set; see ``Exchange``."""
@@ -164,7 +168,7 @@ class Shown(Request):
     @property
     def is_a_page(self) -> bool:
         """Whether it is a read that has succeeded, and can be sent again."""
-        return self.is_read and self.works and self.response.status == 200
+        return self.is_read and self.works and self.response.status == 200 and not self.is_stream
 
     @property
     def earlier_pages(self) -> list[Shown]:
@@ -215,7 +219,38 @@ class Shown(Request):
     @property
     def is_read(self) -> bool:
         """Whether its method says so.  Its rows may say otherwise."""
-        return self.sent.method in ("GET", "HEAD", "OPTIONS")
+        method = self.sent.method
+        return method in ("GET", "HEAD", "OPTIONS") or (method == WEBSOCKET and not self.sent.body)
+
+    @property
+    def is_stream(self) -> bool:
+        """Whether it leaves a connection open, on which the server may send at any time."""
+        return self.sent.method == WEBSOCKET or (self.is_read and self.response.content_type == EVENTS)
+
+    def in_its_conversation(
+        self, request: HttpRequest, substitutes: Mapping[str, str], *, includes_itself: bool = False
+    ) -> HttpRequest:
+        """A version of it, with the messages that have prepared its WebSocket and changed no data."""
+        if not self.is_stream:
+            return request
+        headers, earlier = dict(request.headers), dict[bytes, Shown]()
+        if self.response.status and not self.response.body:
+            headers[streams.SILENCE] = str(streams.REPLY)
+        for step in reversed(self.journey.shown[: self.at + 1] if self.sent.method == WEBSOCKET else ()):
+            if (step.sent.method, step.sent.target, step.person) != (
+                WEBSOCKET,
+                self.sent.target,
+                self.person,
+            ):
+                continue
+            if step.is_read:  # it has opened the socket
+                sent = [with_substitutes(one.sent, substitutes) for one in reversed(earlier.values())]
+                headers[streams.EARLIER] = streams.packed(sent[:_PREPARING])
+                break
+            if not step.seen.changes and (includes_itself or step is not self):
+                earlier.pop(step.sent.body, None)
+                earlier[step.sent.body] = step
+        return replace(request, headers=headers)
 
     def note(self, seen: Observation) -> None:
         """Keep what it did when it was shown.  Until its controls, that is all that is known of it."""
@@ -233,13 +268,15 @@ class Shown(Request):
 
     def page(self, response: Response) -> Page:
         """What its person is shown by an answer that has just arrived."""
-        age = time.monotonic() - self.journey.shown[0].began
+        age = time.monotonic() + self.journey.visitor.skipped - self.journey.shown[0].began
         return replace(page_of(self.name, self.person, response, age), is_accepted=self.accepts(response))
 
     def accepts(self, response: Response) -> bool:
         """Whether an answer tells of a success.  A form refuses with a page or with another redirect."""
         shown = self.response
         if response.status in self.step.status:
+            return True
+        if self.is_stream and response.status == shown.status < 300 and not (response.body or shown.body):
             return True
         if not 0 < response.status < 400 or shape_of(response).is_error:
             return False

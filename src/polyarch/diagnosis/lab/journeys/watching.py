@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from polyarch.core import Failure, Request, Response
 from polyarch.core.control import Experimenter
 from polyarch.core.errors import Unreachable
+from polyarch.diagnosis.lab.journeys.pollers import Pollers
 from polyarch.diagnosis.lab.journeys.published import published_ports
 from polyarch.diagnosis.lab.journeys.shown import Journey, Shown, State
 from polyarch.diagnosis.lab.runner.changes import Unreadable
@@ -27,7 +28,6 @@ from polyarch.own_systems.workload.messages.known import PROTOCOLS, send_message
 from polyarch.own_systems.workload.messages.protocol import TO_PORT
 from polyarch.own_systems.workload.recording.exchanges import Exchange
 from polyarch.own_systems.workload.recording.relay import MOST as MOST
-from polyarch.own_systems.workload.recording.relay import SOCKET
 from polyarch.own_systems.workload.sending.connections import Doors
 from polyarch.own_systems.workload.setup import STARTING
 from polyarch.own_systems.workload.statuses import NOT_HTTP
@@ -63,6 +63,7 @@ class Watcher:
             for name in subject.parts
             if (place := subject.programs[f"{name}-0"].port)
         }
+        self.pollers = Pollers(visitor)
         self.recorded: dict[Exchange, Shown] = {}
         self.watches_images = False
         """Whether those that come after a write are steps too, since they may be uploads."""
@@ -166,31 +167,20 @@ class Watcher:
             yield
             return
         sent = Request(asked.method, asked.target, asked.body, dict(asked.headers))
-        if asked.method == SOCKET:
-            await self._watch_a_message(asked.service or self.front, sent)
-            yield
-            return
         async with self._watched(asked.service or self.front, sent) as shown:
             self.recorded[asked] = shown
-            shown.renewed = asked.renewed
+            shown.renewed, shown.person = asked.renewed, asked.sender
             yield
             shown.response = asked.response
             shown.person = asked.sender
         self.after_relaying(shown)
-
-    async def _watch_a_message(self, service: str, sent: Request) -> None:
-        """Give a WebSocket its turn, so that its writes become a gap, and no other request's work."""
-        if self._latest is None or self._latest.sent != sent:
-            async with self._watched(service, sent) as shown:
-                shown.untested = "messages on a WebSocket are not sent again"
-            shown.note(replace(shown.seen, answers=(Answer("", "accepted", "101"),)))
 
     async def played(self, service: str, request: Request, how: Manner) -> Response:
         """Send and watch a request of a written step."""
         headers = {name: value for name, value in request.headers.items() if name != TIMEOUT}
         async with self._watched(service, replace(request, headers=headers)) as shown:
             shown.person, shown.mark, shown.label = how.user, how.unique, how.kind
-            shown.response = await self.exchange(service, request)
+            shown.response = await self.exchange(service, shown.in_its_conversation(request, {}))
         return shown.response
 
     @contextlib.asynccontextmanager
@@ -218,10 +208,10 @@ class Watcher:
         visitor, shown, late = self.visitor, self._latest, list[Change]()
         visitor.sqlite.is_paused = False
         await self.finish()
-        await asyncio.sleep(seconds)
+        await visitor.sleep(self.x, seconds)
         with contextlib.suppress(Unreadable):
             late = await visitor.changes.read()
-        has_messages = await visitor.fetch()
+        await visitor.fetch()
         if shown is not None:
             since = shown.seen.answers[0].seconds + _QUIET
             known = {one.call for one in shown.seen.calls}
@@ -230,7 +220,7 @@ class Watcher:
             shown.note(
                 replace(shown.seen, calls=(*shown.seen.calls, *more), changes=(*shown.seen.changes, *late))
             )
-        return late, has_messages or bool(late)
+        return late, bool(visitor.messages or late)
 
     async def finish(self) -> None:
         """Give the latest request all that has happened since it began."""
@@ -256,11 +246,13 @@ class Watcher:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(_BEHIND_A_READ if shown.is_read else _BEHIND_A_WRITE):
                 await self._is_answered.wait()
-        if shown.sent.method in (SOCKET, *PROTOCOLS):  # no answer says that its work has begun
+        if shown.sent.method in PROTOCOLS:  # no answer says that its work has begun
             await asyncio.sleep(_QUIET)
         until = time.monotonic() + _RESTLESS
         while not shown.is_read and await self.visitor.fetch() and time.monotonic() < until:
             await asyncio.sleep(_QUIET)
+        if not shown.is_read and self._is_answered.is_set():
+            await self.pollers.let_them_run(self.x)
 
     async def close(self) -> None:
         """End the users' connections."""

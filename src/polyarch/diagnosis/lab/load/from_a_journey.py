@@ -22,6 +22,7 @@ from polyarch.own_systems.exploring.hints import LOGS_OUT
 from polyarch.own_systems.exploring.values import INVENTED
 from polyarch.own_systems.workload.job import is_confirmed, names_of
 from polyarch.own_systems.workload.sending.logins import LOGIN
+from polyarch.own_systems.workload.sending.streams import is_a_stream
 from polyarch.own_systems.workload.templates import Template
 from polyarch.own_systems.workload.visits import SETUP, Script, Step
 from polyarch.runtimes.links.call_names import without_values
@@ -224,8 +225,10 @@ def _with_unique_texts(step: Step) -> Step:
 
 
 def _may_be_sent(step: Step) -> bool:
-    """A load deletes nothing, and stays logged in."""
+    """A load deletes nothing, stays logged in, and does not wait for a stream that is known to be silent."""
     request = step.request
+    if step.status and is_a_stream(request.method, request.headers):
+        return False
     ends_something = (
         request.method == "DELETE" or _REMOVAL.search(request.target) or LOGS_OUT.search(request.target)
     )

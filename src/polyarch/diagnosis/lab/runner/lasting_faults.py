@@ -10,7 +10,7 @@ from polyarch.core import Task
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.lab.runner.learning import Request
 from polyarch.diagnosis.lab.runner.recovery import KNOWN
-from polyarch.diagnosis.lab.runner.visits import LOOK, Visitor
+from polyarch.diagnosis.lab.runner.visits import LOOK, QUIET, Visitor
 from polyarch.diagnosis.lab.subject import awaited
 from polyarch.diagnosis.oracle.aims import Call
 from polyarch.own_systems.workload.job import is_expected
@@ -47,7 +47,7 @@ class LastingFaults:
         await awaited(self.visitor.changes.hasten())  # workers look for abandoned jobs when they start
         with contextlib.suppress(ComponentError):  # the next visit shows it
             await x.control.restart(hit.process)
-        self.visitor.active = x.now
+        self.visitor.active = self.visitor.now(x)
 
     async def hold(self, x: Experimenter, request: Request, call: Call, hit: int, answer: Task) -> str:
         """Keep a reply back until its caller gives up.  Returns a note if it does not."""
@@ -66,11 +66,13 @@ class LastingFaults:
         """Keep a request back until its caller has given up and cleaned up.  Returns a note otherwise."""
         visitor, key = self.visitor, f"{call.caller} {call.callee} {call.name}"
         note = await self._until_given_up(x, request, call, hit, answer, self.longest_delay, key)
-        visitor.active, until = x.now, x.now + HOLD
-        while not note and x.now < until:
-            if answer.done and x.now > visitor.active + (RETRY if request.usual.later else 2 * LOOK):
+        visitor.active = visitor.now(x)
+        until, silence = visitor.active + HOLD, RETRY if request.usual.later else 2 * LOOK
+        while not note and visitor.now(x) < until:
+            if answer.done and visitor.now(x) > visitor.active + silence:
                 break
-            await x.sleep(2 * LOOK)
+            if not (answer.done and await visitor.skip_to_news(x, visitor.active + silence)):
+                await x.sleep(2 * LOOK)
             await visitor.look(x)
         await visitor.look(x, "release")
         return note
@@ -79,33 +81,44 @@ class LastingFaults:
         self, x: Experimenter, request: Request, call: Call, hit: int, answer: Task, limit: float, key: str
     ) -> str:
         """A caller gives up by hanging up, by asking again, or by answering the user."""
-        visitor, begin = self.visitor, x.now
+        visitor, begin = self.visitor, self.visitor.now(x)
         again = replace(call, occurrence=call.occurrence + 1)
-        while visitor.hits[hit].waiting:
+        end = begin + (RETRY if key in self._patient else limit)
+
+        def has_given_up() -> bool:
             made = (timed.call for timed in visitor.calls(call.request))
-            if again not in request.calls and again in made:
-                break
-            if answer.done and request.usual.is_awaited(call) and x.now < begin + HOLD - KNOWN:
-                break
-            if x.now > begin + (RETRY if key in self._patient else limit):
+            if not visitor.hits[hit].waiting or (again not in request.calls and again in made):
+                return True
+            return answer.done and request.usual.is_awaited(call) and visitor.now(x) < begin + HOLD - KNOWN
+
+        while not has_given_up():
+            if visitor.now(x) > end:
                 self._patient.add(key)
                 return f"{call.caller} did not give up on {call.callee} within {int(limit)} s"
-            await x.sleep(2 * LOOK)
+            if not await visitor.skip(x, end, has_given_up, is_a_timeout=True):
+                await x.sleep(2 * LOOK)
             await visitor.look(x)
         return ""
 
     async def refuse(self, x: Experimenter, request: Request, call: Call, answer: Task) -> None:
         """Refuse each attempt, until the caller has given up or seems never to do so."""
-        visitor, begin, usual = self.visitor, x.now, request.usual
-        while x.now < begin + REFUSING:
+        visitor, usual = self.visitor, request.usual
+        until = end = visitor.now(x) + REFUSING
+        while visitor.now(x) < until:
             await x.sleep(2 * LOOK)
             await visitor.look(x)
-            if not answer.done:
-                continue
-            if usual.is_awaited(call) and not (usual.later and is_expected(await answer)):
-                break
-            attempts = [timed.begin for timed in visitor.calls(call.request) if timed.struck]
-            latest_pause = attempts[-1] - attempts[-2] if attempts[1:] else 0.0
-            if len(attempts) >= _PERSISTENT or x.now > visitor.active + _BACKOFF + 2 * latest_pause:
-                break
+            if answer.done:
+                if usual.is_awaited(call) and not (usual.later and is_expected(await answer)):
+                    break
+                attempts = [timed.begin for timed in visitor.calls(call.request) if timed.struck]
+                latest_pause = attempts[-1] - attempts[-2] if attempts[1:] else 0.0
+                end = min(until, visitor.active + _BACKOFF + 2 * latest_pause)
+                if len(attempts) >= _PERSISTENT or visitor.now(x) > end:
+                    break
+            if visitor.now(x) > visitor.active + QUIET:  # it is backing off
+                await self._skip_a_backoff(x, end, answer)
         await visitor.look(x, "release")
+
+    async def _skip_a_backoff(self, x: Experimenter, until: float, answer: Task) -> None:
+        active, was_answered = self.visitor.active, answer.done
+        await self.visitor.skip(x, until, lambda: self.visitor.active > active or answer.done != was_answered)

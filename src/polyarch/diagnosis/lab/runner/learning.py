@@ -180,18 +180,18 @@ class Learner:
     async def idle(self, x: Experimenter, seconds: float, filled: Collection[Place] | None = None) -> bool:
         """Add to the messages and changes that come without any request.  False if queues do not drain.
         ``filled``: where requests have added rows, if that is known.  Only those can be their queues."""
-        visitor, begin = self.visitor, x.now
+        visitor, begin = self.visitor, self.visitor.now(x)
         await awaited(visitor.changes.read())
         for turn in itertools.count():
             await visitor.watch(x)
-            await x.sleep(seconds)
+            await visitor.sleep(x, seconds)
             changes = net(await awaited(visitor.changes.read()))
             gone = (one for one in changes if one.after is None and one.unit in ("entry", WAITING, "row"))
             draining = any(filled is None or place_of(one) in filled for one in gone)
             is_late = any(UNIQUE.search(f"{one.table} {one.after}") for one in changes)
             if not changes or (not draining and turn >= (3 if is_late else 1)):
                 break
-            if x.now > begin + _DRAINING:
+            if visitor.now(x) > begin + _DRAINING:
                 return False
         await visitor.look(x)
         visitor.idle |= idle_messages(visitor.messages)

@@ -81,13 +81,14 @@ class Stage:
         arrives_late = bool(self._note and seen.aims) or any(aim.way == LATE for aim in seen.aims)
         if arrives_late or not all(request.usual.is_awaited(aim.call) for aim in seen.aims):
             quiet = RETRY
-        quiet += max(_pause(one) for one, _ in steps)
+        quiet += max(self._pause(one) for one, _ in steps)
         answered = [call for call, timed in request.calls.items() if timed.answered]
         if self.is_prompt:
             await awaited(self.visitor.changes.read_ahead())
         patience = _with_time_for_each_job(patience, [sent for sent, _ in steps])
         seen = await self.visitor.settled(x, seen, quiet, patience, answered)
-        if any(sent.usual.has_a_job_in_hand(seen) for sent, _ in steps) and await self.visitor.hasten(x):
+        is_in_a_job = any(sent.usual.has_a_job_in_hand(seen) for sent, _ in steps)
+        if is_in_a_job and self.visitor.waits and await self.visitor.waits.hasten(x):
             seen = await self.visitor.settled(x, seen, quiet, patience, answered)
         seen = replace(seen, calls=numbered_like(request.calls.values(), seen.calls))
         if not seen.hit:
@@ -115,8 +116,8 @@ class Stage:
             {point: "hold" if aim.way == RACE else AT_A_CALL[aim.way].action for point, aim in aims.items()},
             usual=request.calls, statements=[(point, *found) for point, found in statements.items() if found],
         )  # fmt: skip
-        answers, handled, until = [x.spawn(self._send(x, request, operation))], 0, x.now + _NEXT_FAULT
-        is_in_order = True
+        answers, handled = [x.spawn(self._send(x, request, operation))], 0
+        until, is_in_order = visitor.now(x) + _NEXT_FAULT, True
         while handled < len(aims):
             await _until_the_next_look(x, answers)
             await visitor.look(x)
@@ -145,13 +146,16 @@ class Stage:
                     is_replica = not answers[1:] and hit.point.caller in request.usual.workers
                     poll = IDLE if is_replica else plan.hold
                     overlapped = await self._let_run(x, steps[-1][0], answers[1:], poll)
-                until = x.now + _NEXT_FAULT
-            elif answers[0].done and x.now > min(until, visitor.active + 2 * request.usual.gap + RETRY):
-                break
+                until = visitor.now(x) + _NEXT_FAULT
+            elif answers[0].done:
+                end = min(until, visitor.active + max(2 * request.usual.gap, self._pause(request)) + RETRY)
+                if visitor.now(x) > end:
+                    break
+                await visitor.skip_to_news(x, end)
         made: list[Done] = [await answer for answer in answers]
         await visitor.look(x, "release")
         for following in steps[len(made) :]:
-            await visitor.silence(x, QUIET + _pause(request) if request.usual.later else 0.0)
+            await visitor.silence(x, QUIET + self._pause(request) if request.usual.later else 0.0)
             made.append(await self._send(x, *following))
         has_struck = handled == len(aims) and is_in_order and not visitor.sqlite.has_missed
         received = [answer_of(step[0].name, done) for step, done in zip(steps, made)]
@@ -176,16 +180,17 @@ class Stage:
     async def _let_run(self, x: Experimenter, other: Request, answers: Sequence[Task], poll: float) -> int:
         """Release the held request when the other has ended or waits for it.  Returns its calls so far.
         ``poll``: the seconds that the other may take to begin."""
-        visitor, begin = self.visitor, x.now
-        while x.now < min(
-            visitor.active + _BLOCKED + 2 * other.usual.seconds + max(poll, _pause(other)), begin + HOLD / 2
-        ):
-            await _until_the_next_look(x, answers)
+        visitor, latest = self.visitor, self.visitor.now(x) + HOLD / 2
+        silence = _BLOCKED + 2 * other.usual.seconds + max(poll, self._pause(other))
+        while visitor.now(x) < (end := min(visitor.active + silence, latest)):
+            if not (all(answer.done for answer in answers) and await visitor.skip_to_news(x, end)):
+                await _until_the_next_look(x, answers)
             await visitor.look(x)
             if visitor.sqlite.holding.is_control or (answers and answers[0].done and not other.usual.later):
                 break
             is_alone = self.is_prompt and not visitor.idle  # so nothing else can be waiting
-            if is_alone and x.now > visitor.active + 2 * LOOK and await awaited(visitor.changes.is_locked()):
+            is_silent = visitor.now(x) > visitor.active + 2 * LOOK
+            if is_alone and is_silent and await awaited(visitor.changes.is_locked()):
                 self._was_locked_out = True
                 break
         await visitor.look(x)
@@ -194,6 +199,11 @@ class Stage:
         since = [one.struck for one in reversed(visitor.calls(""))]
         await visitor.look(x, "release")
         return since.index(True) if True in since else 0
+
+    def _pause(self, request: Request) -> float:
+        """The longest silence in the work that follows its answer.  Samples meet a poller at any moment of
+        its interval."""
+        return max(request.usual.late_gap, self.visitor.poll_interval) if request.usual.later else 0.0
 
     async def _probe(self, x: Experimenter, request: Request, read: Operation, seen: Observation) -> Answer:
         done, marks = await self._send(x, request, read), seen.marks
@@ -222,11 +232,6 @@ def _with_time_for_each_job(patience: Patience, requests: Sequence[Request]) -> 
         return patience(seen)
 
     return seconds
-
-
-def _pause(request: Request) -> float:
-    """The longest silence in the work that follows its answer."""
-    return request.usual.late_gap if request.usual.later else 0.0
 
 
 def _words(done: Done, marks: Sequence[str]) -> frozenset[int]:

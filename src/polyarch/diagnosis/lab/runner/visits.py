@@ -6,7 +6,8 @@ import asyncio
 import contextlib
 import itertools
 import math
-from collections.abc import Awaitable, Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
+from typing import Protocol
 
 from msgspec.structs import replace
 
@@ -38,6 +39,18 @@ _RESTLESS, _JOINING = 5.0, 330.0
 joins its group."""
 _LONGEST_SLEEP = 2.0
 """Seconds within a long wait, so that the time limit can end it."""
+_WORTH_A_LEAP = 0.4
+"""Seconds.  It takes a tenth of one to make the programs attentive."""
+
+
+class Skipper(Protocol):
+    """What ``Waits`` offers."""
+
+    async def skip(
+        self, x: Experimenter, seconds: float, until: Callable[[], bool], *, is_a_timeout: bool = False
+    ) -> bool: ...
+
+    async def hasten(self, x: Experimenter) -> bool: ...
 
 
 class Visitor:
@@ -65,8 +78,11 @@ class Visitor:
         self.stopped = StoppedCalls(
             self.subject.sandbox, self.services, self.subject.programs, stores.ignored
         )
-        self.hasten: Callable[[Experimenter], Awaitable[bool]] = _stand_still
-        """See ``Clock.hasten``."""
+        self.waits: Skipper | None = None
+        self.skipped = 0.0
+        """The seconds of all waits that the clock has skipped."""
+        self.poll_interval = 0.0
+        """The seconds within which each quick timer makes its calls, if the clock can skip them."""
         self.joining = False
         self.asked: list[Message] = []
         """The user's own requests."""
@@ -78,6 +94,30 @@ class Visitor:
         """By service, the error with which it has last ended."""
         self.left_down: dict[str, str] = {}
         """Those that no restart policy would have started again in this experiment, with their errors."""
+
+    def now(self, x: Experimenter) -> float:
+        """The time as the system feels it."""
+        return x.now + self.skipped
+
+    async def skip(
+        self, x: Experimenter, until: float, has_ended: Callable[[], bool], *, is_a_timeout: bool = False
+    ) -> bool:
+        """Let the clock go on towards a time, if that is possible and pays off.  See ``Waits.skip``."""
+        seconds = until - self.now(x)
+        if self.waits is None or seconds < _WORTH_A_LEAP:
+            return False
+        return await self.waits.skip(x, seconds, has_ended, is_a_timeout=is_a_timeout)
+
+    async def skip_to_news(self, x: Experimenter, until: float) -> bool:
+        """Like ``skip``, up to the next message."""
+        active = self.active
+        return await self.skip(x, until, lambda: self.active > active)
+
+    async def sleep(self, x: Experimenter, seconds: float) -> None:
+        """Let so many seconds pass for the system.  It may be called in a task of asyncio."""
+        until = self.now(x) + seconds
+        await self.skip(x, until, lambda: False)
+        await awaited(asyncio.sleep(max(0.0, until - self.now(x))))
 
     async def find_stores(self) -> None:
         """Choose the stores that can be compared."""
@@ -125,8 +165,8 @@ class Visitor:
         await awaited(self.subject.sandbox.calls("begin", orders))
         await awaited(self.sqlite.begin(orders, self.changes.volumes.databases, usual))
         await awaited(self.stopped.begin())
-        self.asked = []
-        self.messages, self.hits, self.faults, self.texts, self.active = [], [], {**faults}, {}, x.now
+        self.asked, self.active = [], self.now(x)
+        self.messages, self.hits, self.faults, self.texts = [], [], {**faults}, {}
 
     async def fetch(self, step: str = "look") -> bool:
         """Fetch messages and hits.  True if there are new messages."""
@@ -134,8 +174,9 @@ class Visitor:
         seen = await awaited(self.sqlite.added_to(seen, step))
         unknown = (name for name, service in self.subject.services.items() if service.what == UNKNOWN_STORE)
         left_out = {*self.stores.names, *unknown, CLIENT}
-        new = [one for one in seen.messages if one.point.caller not in left_out]
-        self.asked += [one for one in seen.messages if one.point.caller == CLIENT and not one.point.reply]
+        messages = [replace(one, time=one.time + self.skipped) for one in seen.messages]
+        new = [one for one in messages if one.point.caller not in left_out]
+        self.asked += [one for one in messages if one.point.caller == CLIENT and not one.point.reply]
         self.messages, self.hits, self.texts = self.messages + new, seen.hits, dict(seen.texts)
         self.joining = seen.joining
         self.refusals = [refusal for refusal in seen.refusals if refusal[0].caller != CLIENT]
@@ -155,7 +196,7 @@ class Visitor:
             with contextlib.suppress(ComponentError):
                 await awaited(self.subject.programs[process].revive())
         if news := bool(new or ended or self.joining or step != "look"):
-            self.active = x.now
+            self.active = self.now(x)
         return news
 
     def calls(self, request: str) -> tuple[Timed, ...]:
@@ -169,16 +210,20 @@ class Visitor:
 
     async def silence(self, x: Experimenter, seconds: float, answered: Collection[Call] = ()) -> None:
         """Wait until the wires are silent, and no call is open that is usually ``answered``."""
-        begin = until = x.now
-        while x.now < until + seconds + _RESTLESS:
+        begin = until = self.now(x)
+        while self.now(x) < until + seconds + _RESTLESS:
             await self.look(x)
-            until = min(x.now, begin + _JOINING) if self.joining else until
+            until = min(self.now(x), begin + _JOINING) if self.joining else until
             calls = self.calls(next(iter(answered)).request) if answered else ()
             fault = max((one.end for one in calls if one.struck), default=-1.0)
             is_open = any(not one.answered and one.call in answered and one.begin > fault for one in calls)
-            if x.now >= self.active + seconds and not is_open:
+            left = self.active + seconds - self.now(x)
+            if is_open:
+                await x.sleep(LOOK)
+            elif left <= 0:
                 return
-            await x.sleep(LOOK if is_open else min(LOOK, max(0.0, self.active + seconds - x.now)))
+            elif not await self.skip_to_news(x, self.active + seconds):
+                await x.sleep(min(max(LOOK, left / 20), left))
 
     async def settled(
         self, x: Experimenter, seen: Observation, quiet: float, patience: Callable[[Observation], float],
@@ -187,18 +232,19 @@ class Visitor:
         """The observation with its calls and changes, when the wires have been silent for ``quiet`` seconds,
         and for the ``patience`` that it deserves."""
         await self.silence(x, quiet, answered)
-        begin = x.now
+        begin = self.now(x)
         while True:
-            silence, changes = x.now - self.active, await awaited(self.changes.read())
+            silence, changes = self.now(x) - self.active, await awaited(self.changes.read())
             if self.changes.hidden != self.context.hidden:
                 self.context = replace(self.context, hidden=self.changes.hidden)
             seen = replace(
                 seen, calls=self.calls(seen.answers[0].request), changes=tuple(net([*seen.changes, *changes]))
             )
             wanted = patience(seen)
-            if (silence >= wanted and not await self.look(x)) or x.now > begin + wanted + _RESTLESS:
+            if (silence >= wanted and not await self.look(x)) or self.now(x) > begin + wanted + _RESTLESS:
                 return replace(seen, gap=await self.stopped_gap() or seen.gap)
-            await x.sleep(min(0.1 + silence / 2, _LONGEST_SLEEP, max(0.0, wanted - silence)))
+            if not await self.skip_to_news(x, self.active + wanted):
+                await x.sleep(min(0.1 + silence / 2, _LONGEST_SLEEP, max(0.0, wanted - silence)))
             await self.silence(x, quiet)
 
     async def stopped_gap(self) -> str:
@@ -212,10 +258,6 @@ class Visitor:
         await self.subject.sandbox.calls("end")
         await self.sqlite.end()
         await self.subject.sandbox.exchanges()
-
-
-async def _stand_still(x: Experimenter) -> bool:
-    return False
 
 
 def mark_of(operation: Operation | Done) -> str:

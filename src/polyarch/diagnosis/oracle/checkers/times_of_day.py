@@ -20,7 +20,7 @@ TIME_OF_DAY = re.compile(r"(?<!\d)(\d{1,2}):(\d\d)(?::\d\d(?:\.\d+)?)?(?!\d)")
 _DIAL = 12 * 60
 """Minutes after which times repeat, since 1:00 may follow 12:59."""
 _SLACK = 5
-"""Minutes for the setup before the journey, and for the waits that the clock has skipped."""
+"""Minutes for the setup before the journey, and for the rounding of times."""
 
 
 def with_clocks_alike(pages: Sequence[Page]) -> list[Page]:

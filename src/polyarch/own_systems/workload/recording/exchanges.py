@@ -17,7 +17,8 @@ from polyarch.own_systems.workload.cookies import cookies_in
 from polyarch.own_systems.workload.formats.har_and_logs import OF_THE_BROWSER
 from polyarch.own_systems.workload.sending.redirects import REDIRECTS
 from polyarch.own_systems.workload.sending.sessions import Session, fields_of
-from polyarch.own_systems.workload.templates import Template
+from polyarch.own_systems.workload.sending.streams import SUBPROTOCOLS
+from polyarch.own_systems.workload.templates import WEBSOCKET, Template
 
 _ASSET_TYPE = re.compile(r"css|script|wasm|manifest|event-stream|^(image|font|audio|video)/")
 _ASSET_PATH = re.compile(r"\.(css|m?js|map|ico|png|jpe?g|gif|svg|webp|woff2?|ttf|webmanifest)$")
@@ -52,6 +53,8 @@ class Exchange:
     """Whether it was seen to."""
     has_effect: bool = False
     """Whether it may have, if only in a session or a cache."""
+    is_stream: bool = False
+    """Whether it was relayed on a WebSocket, or answered with an event stream."""
     renewed: dict[str, str] = dataclasses.field(default_factory=dict)
     """For each value of its cookies that assets have set, the value that they have replaced."""
 
@@ -67,6 +70,8 @@ class Exchange:
 
     @property
     def writes(self) -> bool:
+        if self.method == WEBSOCKET:
+            return bool(self.body)
         return self.method not in ("GET", "HEAD", "OPTIONS") and not _QUERY.search(self.body)
 
     @property
@@ -85,7 +90,7 @@ class Exchange:
 
     @property
     def is_asset(self) -> bool:
-        if self.has_effect:
+        if self.has_effect or self.is_stream:
             return False
         is_static = _ASSET_TYPE.search(self.response.content_type) or _ASSET_PATH.search(self.path)
         is_beacon = self.method == "POST" and self.headers.get("sec-fetch-mode") == "no-cors"
@@ -137,8 +142,10 @@ def _own_headers(one: Exchange, earlier: Sequence[Exchange]) -> dict[str, str]:
     varies = "accept" in re.split(r"[, ]+", one.response.headers.get("vary", "").lower())
     if accepted != "*/*" and (accepted != "text/html" or varies):
         kept["accept"] = accepted
-    if one.writes:
-        kept |= {name: one.headers[name] for name in ("origin", "referer") if name in one.headers}
+    if one.writes or one.method == WEBSOCKET:
+        kept |= {
+            name: one.headers[name] for name in ("origin", "referer", SUBPROTOCOLS) if name in one.headers
+        }
     stored = [
         f"{name}={value}"
         for name, value in cookies_in(one.headers.get("cookie", ""))

@@ -18,6 +18,7 @@ from polyarch.own_systems.workload.recording.people import People
 from polyarch.own_systems.workload.recording.steps import Steps
 from polyarch.own_systems.workload.sending.logins import LOGIN
 from polyarch.own_systems.workload.shapes import shape_of
+from polyarch.own_systems.workload.templates import WEBSOCKET
 
 _HERE = re.compile(r"http://(localhost|127\.0\.0\.1)(:\d+)?")
 _STATE = re.compile(r"(?i)status|state|phase|done|ready|finished|completed?")
@@ -102,6 +103,7 @@ def _needless(exchanges: Sequence[Exchange]) -> set[Exchange]:
             idle.discard(one)
         cookies[one.person] = {*one.jar.cookies}
     idle -= _telling(exchanges, idle)
+    idle -= {one for one in exchanges if one.method == WEBSOCKET and not one.writes}  # messages need them
     return idle | {one.landing for one in exchanges if one.landing}
 
 

@@ -17,15 +17,15 @@ from aiohttp import web
 from aiohttp.http import HttpProcessingError
 
 from polyarch.core import Failure, Request, Response
-from polyarch.core.random_text import random_parts
 from polyarch.own_systems.workload.recording.exchanges import Exchange
 from polyarch.own_systems.workload.recording.people import People
 from polyarch.own_systems.workload.recording.renewals import Renewals
+from polyarch.own_systems.workload.recording.sockets import Conversation
+from polyarch.own_systems.workload.sending import streams
 from polyarch.own_systems.workload.sending.connections import Door
-from polyarch.own_systems.workload.statuses import EVENTS
+from polyarch.own_systems.workload.statuses import EVENTS, PATIENCE
+from polyarch.own_systems.workload.templates import WEBSOCKET
 
-SOCKET = "WS"
-"""The method under which a user's message on a WebSocket is watched."""
 MOST = 10_000
 """Number of requests that are recorded and watched.  Each keeps its answer and its changed rows in memory."""
 _LARGEST, _KEPT = 20 << 20, 2 << 20
@@ -67,10 +67,6 @@ def _moved_text(text: str, ports: Mapping[int, int]) -> str:
     return _moved(text.encode(errors="surrogateescape"), ports).decode(errors="replace")
 
 
-def _without_tokens(path: str) -> str:
-    return "/".join("*" if random_parts(part) else part for part in path.split("/"))
-
-
 class Relay:
     """A port on loopback for each service that users talk to."""
 
@@ -82,8 +78,6 @@ class Relay:
         self.addresses: dict[str, str] = {}
         self.exchanges: list[Exchange] = []
         self.is_full = False
-        self.unrecorded: dict[str, str] = {}
-        """The WebSockets and event streams that have passed, each with what it is."""
         self._runners: list[web.AppRunner] = []
         self._handlers: set[asyncio.Task[object]] = set()
         """Those of streams outlive their browser, and the server forgets them."""
@@ -144,15 +138,14 @@ class Relay:
         try:
             if request.headers.get("upgrade", "").lower() == "websocket":
                 return await self._socket(door, asked, request)
-            is_stream = EVENTS in headers.get("accept", "")
             is_static = request.method != "POST" and asked.is_asset and not self.wants(asked)
-            async with (
-                contextlib.nullcontext() if is_static or is_stream else self.watched(asked),
-                door.client(door.host).request(
+            async with contextlib.AsyncExitStack() as turn:
+                if not is_static:
+                    await turn.enter_async_context(self.watched(asked))
+                async with door.client(door.host).request(
                     asked.method, door.url(target), headers=headers, data=body or None, allow_redirects=False
-                ) as answer,
-            ):
-                response = await self._answer(asked, answer, request)
+                ) as answer:
+                    response = await self._answer(asked, answer, request, turn)
                 if is_static:
                     self._renewals.note(headers, asked.response.cookies)
                 return response
@@ -160,8 +153,13 @@ class Relay:
             return web.Response(status=502, text="The application gave no answer.\n")
 
     async def _answer(
-        self, asked: Exchange, answer: aiohttp.ClientResponse, request: web.Request
+        self,
+        asked: Exchange,
+        answer: aiohttp.ClientResponse,
+        request: web.Request,
+        turn: contextlib.AsyncExitStack,
     ) -> web.StreamResponse:
+        """``turn``: ends the step, which an event stream outlasts."""
         lines = [(name.lower(), value) for name, value in answer.headers.items()]
         if malformed := [name for name, value in lines if _CONTROL.search(value)]:
             return web.Response(status=502, text=f"The application's header {malformed[0]} is malformed.\n")
@@ -170,15 +168,22 @@ class Relay:
             for name, value in lines
             if not _OF_THE_HOP.fullmatch(name) and name != "content-encoding"
         ]
+        cookies = tuple(value for name, value in lines if name == "set-cookie")
         if answer.content_type == EVENTS:
-            self.unrecorded[f"{asked.method} {_without_tokens(asked.path)}"] = "an event stream"
             stream = web.StreamResponse(status=answer.status, headers=shown)
             await stream.prepare(request)
+            event = await _pass_on_events(answer, stream, is_a_write=asked.writes)
+            asked.response, asked.is_stream = (
+                Response(answer.status, event, EVENTS, dict(lines), cookies),
+                True,
+            )
+            self._keep_with_its_sender(asked)
+            await turn.aclose()
             with contextlib.suppress(aiohttp.ClientError, OSError):
                 async for piece in answer.content.iter_any():
                     await stream.write(piece)
             return stream
-        body, cookies = await answer.read(), tuple(value for name, value in lines if name == "set-cookie")
+        body = await answer.read()
         asked.response = Response(answer.status, body[:_KEPT], answer.content_type, dict(lines), cookies)
         if cookies or "cookie" in asked.headers or not asked.is_asset:  # an image may renew one, or write
             asked.sender = self._people.sender(asked.target, asked.headers, asked.response).name
@@ -187,33 +192,48 @@ class Relay:
         body = _moved(body, self._outward) if _TEXT.search(answer.content_type) else body
         return web.Response(status=answer.status, headers=shown, body=body)
 
-    async def _socket(self, door: Door, asked: Exchange, request: web.Request) -> web.StreamResponse:
-        """Pass a WebSocket's messages on, without recording them."""
-        protocols = re.findall(r"[^,\s]+", request.headers.get("sec-websocket-protocol", ""))
-        async with door.client(door.host).ws_connect(
-            door.url(asked.target), headers=asked.headers, protocols=protocols
-        ) as inner:
-            self.unrecorded[f"{SOCKET} {_without_tokens(asked.path)}"] = "a WebSocket"
-            outer = web.WebSocketResponse(protocols=[inner.protocol] if inner.protocol else [])
-            await outer.prepare(request)
-            message = Exchange(SOCKET, asked.path, {}, b"", Response(0), asked.service)
-            await asyncio.gather(_pump(inner, outer), _pump(outer, inner, lambda: self.watched(message)))
+    def _keep_with_its_sender(self, asked: Exchange) -> None:
+        asked.sender = self._people.sender(asked.target, asked.headers, asked.response).name
+        self.keep(asked)
+
+    async def _socket(self, door: Door, opening: Exchange, request: web.Request) -> web.StreamResponse:
+        """The opening is a step, and so is each message of the user."""
+        opening.method, opening.is_stream = WEBSOCKET, True
+        if protocols := request.headers.get(streams.SUBPROTOCOLS):
+            opening.headers[streams.SUBPROTOCOLS] = protocols
+        async with contextlib.AsyncExitStack() as stack:
+            async with self.watched(opening):
+                try:
+                    inner = await streams.open_socket(
+                        door.client(door.host), door.url(opening.target), opening.headers
+                    )
+                except aiohttp.WSServerHandshakeError as error:
+                    opening.response = Response(max(error.status, 400))
+                    self._keep_with_its_sender(opening)
+                    return web.Response(status=opening.response.status)
+                await stack.enter_async_context(inner)
+                outer = web.WebSocketResponse(protocols=[inner.protocol] if inner.protocol else [])
+                await outer.prepare(request)
+                conversation = stack.enter_context(contextlib.closing(Conversation(inner, outer)))
+                opening.response = await conversation.reply()
+                self._keep_with_its_sender(opening)
+            while message := await conversation.next_message(opening):
+                async with self.watched(message):
+                    message.response = await conversation.pass_on(message)
+                    self.keep(message)
         return outer
 
 
-_Socket = aiohttp.ClientWebSocketResponse | web.WebSocketResponse
-
-
-async def _pump(
-    source: _Socket,
-    sink: _Socket,
-    watched: Callable[[], contextlib.AbstractAsyncContextManager[object]] = contextlib.nullcontext,
-) -> None:
+async def _pass_on_events(
+    answer: aiohttp.ClientResponse, stream: web.StreamResponse, *, is_a_write: bool
+) -> bytes:
+    """Up to the one that counts as the answer, which is returned: the first, or the last of a write."""
+    latest, events = b"", streams.Events()
     with contextlib.suppress(aiohttp.ClientError, OSError):
-        async for message in source:
-            async with watched():
-                if isinstance(message.data, str):
-                    await sink.send_str(message.data)
-                elif isinstance(message.data, bytes):
-                    await sink.send_bytes(message.data)
-    await sink.close()
+        async with asyncio.timeout(PATIENCE if is_a_write else streams.REPLY):
+            while piece := await answer.content.readany():
+                await asyncio.shield(stream.write(piece))
+                for latest in events.feed(piece):
+                    if not is_a_write:
+                        return latest
+    return latest

@@ -7,9 +7,8 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import json
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import AsyncIterator, Callable, Mapping
 from pathlib import Path
 from urllib.parse import quote
 
@@ -19,6 +18,7 @@ from yarl import URL
 from polyarch.core import BadArguments, Failure, Request, Response, Timeout, Unreachable
 from polyarch.core.errors import Broken, failure_from_wire
 from polyarch.own_systems.workload.messages.known import PROTOCOLS, send_message
+from polyarch.own_systems.workload.sending import streams
 from polyarch.own_systems.workload.sending.connectors import ANY_CERTIFICATE, Attempt, connector_to
 from polyarch.own_systems.workload.statuses import EVENTS, NOT_HTTP, PATIENCE, TCP_HINT
 from polyarch.own_systems.workload.templates import PORT, SCHEME, TCP, TIMEOUT, WEBSOCKET
@@ -32,7 +32,15 @@ _QUIET, _GREETING, _HANDSHAKE = 2.0, 0.3, 3.0
 """Seconds for a stream's first message, for a greeting on a WebSocket, and for finding out about TLS."""
 _LARGEST = 64 << 20
 _VISIBLE = "".join(map(chr, range(33, 127))).replace("#", "")
-_OF_THE_CONNECTION = (SCHEME, PORT, TIMEOUT, "content-length", "transfer-encoding")
+_OF_THE_CONNECTION = (
+    SCHEME,
+    PORT,
+    TIMEOUT,
+    streams.EARLIER,
+    streams.SILENCE,
+    "content-length",
+    "transfer-encoding",
+)
 
 
 class _Answer(aiohttp.ClientResponse):
@@ -173,21 +181,35 @@ class Door:
             scheme="http", host="127.0.0.1", port=port, path=path, query_string=query, encoded=True
         )
 
-    async def _attempt(self, request: Request, until: Until) -> Response:
+    def _headers(self, request: Request) -> dict[str, str]:
         headers = {n: v for n, v in request.headers.items() if n not in _OF_THE_CONNECTION}
-        client = self.client(headers.setdefault("host", self.host))
+        headers.setdefault("host", self.host)
+        return headers
+
+    async def listen(self, request: Request) -> AsyncIterator[bytes]:
+        """See ``streams.messages``."""
+        headers, url = self._headers(request), self.url(request.target)
+        try:
+            async for message in streams.messages(self.client(headers["host"]), url, headers, request):
+                yield message
+        except (aiohttp.ClientError, OSError):
+            raise Broken("the server closed the connection") from None
+
+    async def _attempt(self, request: Request, until: Until) -> Response:
+        headers = self._headers(request)
+        client = self.client(headers["host"])
         try:
             async with asyncio.timeout(float(request.headers.get(TIMEOUT, PATIENCE))):
                 if request.method == TCP:
                     return await self._line(request.target)
                 url = self.url(request.target)
                 if request.method == WEBSOCKET:
-                    async with client.ws_connect(url, headers=headers) as socket:
+                    async with await streams.open_socket(client, url, headers) as socket:
                         return await self._message(socket, request, until)
                 async with client.request(
                     request.method, url, headers=headers, data=request.body or None, allow_redirects=False
                 ) as answer:
-                    return await _response(answer, until)
+                    return await _response(answer, request, until)
         except TimeoutError:
             raise Timeout("no complete answer in time") from None
         except (aiohttp.WSServerHandshakeError, aiohttp.TooManyRedirects) as error:
@@ -213,35 +235,26 @@ class Door:
                 raise Broken("the server closed the connection")
             return Response(200, answer, "text/plain")
 
-    async def _message(
-        self, socket: aiohttp.ClientWebSocketResponse, request: Request, until: Until
-    ) -> Response:
+    async def _message(self, socket: streams.Socket, request: Request, until: Until) -> Response:
         """Send the body, if there is one, and return the reply.  The server's greeting is skipped."""
-
-        async def receive() -> Response:
-            message = await socket.receive()
-            if message.type not in (aiohttp.WSMsgType.TEXT, aiohttp.WSMsgType.BINARY):
-                raise Broken("the server closed the WebSocket")
-            return Response(
-                101, message.data.encode() if isinstance(message.data, str) else message.data, EVENTS
-            )
-
         if request.body:
             path = re.sub(r"\d+", "", request.target.partition("?")[0])
             if path not in self._greets:
                 try:
-                    self._greets[path] = bool(await asyncio.wait_for(receive(), _GREETING))
+                    await asyncio.wait_for(streams.receive(socket), _GREETING)
+                    self._greets[path] = True
                 except TimeoutError:
                     self._greets[path] = False
             elif self._greets[path]:
-                await receive()
-            await socket.send_str(request.body.decode())
+                await streams.receive(socket)
+            await streams.send_the_earlier(socket, request)
+            await streams.send(socket, request)
         response = Response(101, b"", EVENTS)
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(_QUIET if until is None else PATIENCE - _QUIET):
-                response = await receive()
+            async with asyncio.timeout(_patience(request, until)):
+                response = Response(101, await streams.receive(socket), EVENTS)
                 while until is not None and not until(response):
-                    response = await receive()
+                    response = Response(101, await streams.receive(socket), EVENTS)
         return response
 
     async def close(self) -> None:
@@ -250,7 +263,12 @@ class Door:
             await client.close()
 
 
-async def _response(answer: aiohttp.ClientResponse, until: Until) -> Response:
+def _patience(request: Request, until: Until) -> float:
+    """The seconds for which a stream's message is awaited."""
+    return float(request.headers.get(streams.SILENCE, _QUIET)) if until is None else PATIENCE - _QUIET
+
+
+async def _response(answer: aiohttp.ClientResponse, request: Request, until: Until) -> Response:
     lines = [
         (name.decode(errors="replace").lower(), value.decode(errors="replace"))
         for name, value in answer.raw_headers
@@ -260,7 +278,7 @@ async def _response(answer: aiohttp.ClientResponse, until: Until) -> Response:
         headers[listed] = ", ".join(value for name, value in lines if name == listed)
     is_stream = answer.content_type == EVENTS and answer.status == 200 and answer.method != "HEAD"
     if is_stream:
-        return Response(200, await _event(answer.content, until), EVENTS, headers, cookies)
+        return Response(200, await _event(answer.content, request, until), EVENTS, headers, cookies)
     body = bytearray()
     async for piece in answer.content.iter_any():
         body += piece
@@ -271,26 +289,26 @@ async def _response(answer: aiohttp.ClientResponse, until: Until) -> Response:
     return Response(answer.status, bytes(body), headers.get("content-type", ""), headers, cookies)
 
 
-async def _event(stream: aiohttp.StreamReader, until: Until) -> bytes:
-    """The data of the first or the awaited event; empty if the stream stays open without one."""
-    latest, name, data = b"", b"", list[bytes]()
+async def _event(stream: aiohttp.StreamReader, request: Request, until: Until) -> bytes:
+    """The data of the first or the awaited event; empty if the stream stays open without one.  The answer
+    to a write is read to its end, because a server may drop the work of a client that has left."""
+    latest, events = b"", streams.Events()
+    if until is None and request.method != "GET":
+        until = _is_never_awaited
     with contextlib.suppress(TimeoutError):
-        async with asyncio.timeout(_QUIET if until is None else PATIENCE - _QUIET):
-            async for line in stream:
-                field, _, value = line.rstrip(b"\r\n").partition(b":")
-                if field == b"data":
-                    data.append(value.removeprefix(b" "))
-                elif field == b"event":
-                    name = value.strip()
-                elif data and not line.strip():
-                    latest, data = b"\n".join(data), []
-                    if name == b"error":
-                        return json.dumps({"error": latest.decode(errors="replace") or "error"}).encode()
-                    if until is None or until(Response(200, latest)):
-                        break
-            if not latest and stream.at_eof():
+        async with asyncio.timeout(_patience(request, until)):
+            async for piece in stream.iter_any():
+                for latest in events.feed(piece):
+                    response = Response(200, latest)
+                    if until is None or until(response) or latest.startswith(streams.ERROR):
+                        return latest
+            if not latest:
                 raise Broken("the stream ended without an event")
     return latest
+
+
+def _is_never_awaited(event: Response) -> bool:
+    return False
 
 
 class Doors:

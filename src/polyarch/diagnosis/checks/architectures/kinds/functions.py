@@ -6,7 +6,7 @@ import itertools
 from collections.abc import Sequence
 from functools import partial
 
-from polyarch.diagnosis.checks.architectures import timers
+from polyarch.diagnosis.checks.architectures import assets, live_pages, timers
 from polyarch.diagnosis.checks.architectures.findings import finding, some
 from polyarch.diagnosis.checks.architectures.local_state import Cause, Suspect, explain, try_without_files
 from polyarch.diagnosis.checks.architectures.move import Move
@@ -134,7 +134,7 @@ def _timers(known: Unchanged) -> Steps[None]:
 
 
 # A platform also keeps warm instances, and runs them side by side.
-_SIDE_BY_SIDE = Cause.STALE.value, "race-across", "no-second-start"
+_SIDE_BY_SIDE = Cause.STALE.value, "race-across", "no-second-start", assets.CAUSE, live_pages.CAUSE
 MOVE = Move(
     "functions", 2, experiments, cost=4, needs_spares=True, includes="replicas", inherited=_SIDE_BY_SIDE
 )

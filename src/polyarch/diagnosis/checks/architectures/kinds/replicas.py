@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from polyarch.diagnosis.checks.architectures import clocks, timers
+from polyarch.diagnosis.checks.architectures import assets, clocks, live_pages, timers
 from polyarch.diagnosis.checks.architectures.banners import about_banners, is_a_banner
 from polyarch.diagnosis.checks.architectures.crossing import race_across
 from polyarch.diagnosis.checks.architectures.findings import finding, some
@@ -71,6 +71,8 @@ def experiments(known: Unchanged) -> Steps[str]:
         yield from clocks.outlive_leases(known)
     if not affected:
         yield from clocks.disagree_on_the_time(known)
+        yield from _assets(known)
+        yield from _live_pages(known)
     yield from _first_start(known)
     races = yield from _races(known, affected)
     return f"two instances agree in {counted(len(known.compared), 'step')}; {races}"
@@ -156,6 +158,42 @@ def _is_unchanged(outcome: Outcome, *earlier: Outcome) -> bool:
     """Whether it shows exactly what both instances have shown before."""
     pages = ([old.page] for old in earlier)
     return not any(page_difference(old, outcome.page) or order_difference(old, outcome.page) for old in pages)
+
+
+def _assets(known: Unchanged) -> Steps[None]:
+    """A program may build them when it first renders a page, so the second instance gets none."""
+    if not any(assets.assets_of(known.samples(step)[0]) for step in known.compared):
+        return
+    yield Restart(known.start, BOTH)
+    run = yield from go_on(known, known.steps)
+    if missing := (yield from assets.missing_asset(run.values(), FIRST, SECOND)):
+        page = missing.page.step
+        found = finding(
+            (),
+            cause=assets.CAUSE,
+            service=page.service,
+            title="A page's script or style sheet is in one instance",
+            evidence=f"{page.name} loads {missing.path}, for which a second instance {missing.clause}.",
+            advice="Build these files into the image, or serve them from a store that all instances share.",
+        )
+        yield Report(replace(found, request=page.name, pages=(page.name,)))
+
+
+def _live_pages(known: Unchanged) -> Steps[None]:
+    if not any(step.is_stream for step in known.compared):
+        return
+    yield Restart(known.start, BOTH)
+    if missed := (yield from live_pages.missed_message(known.steps, known.patience, FIRST, SECOND)):
+        stream, write = missed.stream.name, missed.write.name
+        found = finding(
+            (),
+            cause=live_pages.CAUSE,
+            service=missed.stream.service,
+            title="A live page misses what another instance does",
+            evidence=f"{stream} gets a message for {write} only if the same instance serves both.",
+            advice="Publish such messages through Redis or the database, and let every instance subscribe.",
+        )
+        yield Report(replace(found, request=stream, pages=(stream, write)))
 
 
 # -- work that both do ------------------------------------------------------------------------------------
