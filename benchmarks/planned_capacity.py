@@ -132,7 +132,7 @@ def use(name: str) -> None:
 
 
 def load(name: str, scale: float) -> None:
-    """Start the application in this folder, saturate it, and print the figures.  A failed request raises."""
+    """Start the application in this folder, saturate it, and print the figures.  An error ends it."""
     from servers import start_servers
 
     from polyarch.diagnosis.capacity.compilers import compiled_between, compilers
@@ -147,7 +147,11 @@ def load(name: str, scale: float) -> None:
         """Only whole visits have the right mix."""
         site = journeys.Site(itertools.repeat(address))
         while time.monotonic() < until:
-            VISITS[name](site, f"herons{next(numbers)}")()
+            try:
+                VISITS[name](site, f"herons{next(numbers)}")()
+            except journeys.StepError as error:
+                if not str(error).endswith("gives 409"):  # Kinto refuses two writes in one millisecond
+                    raise
         return int(site.requests)
 
     def saturate(seconds: float) -> dict[str, float | None]:

@@ -158,9 +158,9 @@ def test_only_the_time_of_a_compilers_thread_counts_as_compiling():
 
 
 @pytest.mark.parametrize(
-    ("spent", "extra", "left"), [(4, 1, 3), (40, 9, 38), (1, 1, 0.5), (4, -1, 4)], ids=str
+    ("spent", "share", "left"), [(4, 0.25, 3), (40, 0.25, 38), (1, 1, 0.2), (4, -1, 4)], ids=str
 )
-def test_the_cost_of_waking_is_removed_within_limits_and_becomes_no_wait(spent, extra, left):
-    timing = Timing({"web": spent / 1e3, "db": 0.001}, 0.1, 0).without_waking({"web": extra / 1e3})
+def test_the_cost_of_waking_is_removed_within_limits_and_becomes_no_wait(spent, share, left):
+    timing = Timing({"web": spent / 1e3, "db": 0.001}, 0.1, 0).without_waking({"web": share})
     assert timing.spent == pytest.approx({"web": left / 1e3, "db": 0.001})
     assert timing.elapsed - timing.spent["web"] == pytest.approx(0.1 - spent / 1e3)

@@ -19,8 +19,9 @@ from polyarch.diagnosis.oracle.usual.sent import is_write, verb_of
 
 _OWN_DELAY, _RELAYED = 0.005, 0.0005
 """Seconds that Polyarch's client may add to a request, and its relays to each call.  Less is no wait."""
-_MOST_WAKING = 0.002
-"""Core seconds that a request can lose to the cold caches of a processor which has been idle."""
+_MOST_WAKING, _LARGEST_SHARE = 0.002, 0.8
+"""What a request can lose to the cold caches of a processor that has been idle: in core seconds, and as a
+share of its cost."""
 
 
 class Timing(NamedTuple):
@@ -33,12 +34,13 @@ class Timing(NamedTuple):
     size: int
     """The bytes of its response on the wire."""
 
-    def without_waking(self, extra: Mapping[str, float]) -> Timing:
-        """The cost on a busy server.  ``extra``: by service, what an average request has cost more after a
-        pause than beside others.  The limits keep noise from making a plan too small."""
+    def without_waking(self, shares: Mapping[str, float]) -> Timing:
+        """The cost on a busy server.  ``shares``: by service, the part of a read's cost after a pause that it
+        has not had beside others.  The limits keep noise from making a plan too small."""
         spent = dict(self.spent)
-        for service in spent.keys() & extra.keys():
-            spent[service] -= max(0.0, min(extra[service], _MOST_WAKING, spent[service] / 2))
+        for service in spent.keys() & shares.keys():
+            share = max(0.0, min(shares[service], _LARGEST_SHARE))
+            spent[service] -= min(share * spent[service], _MOST_WAKING)
         saved = sum(self.spent.values()) - sum(spent.values())
         return Timing(spent, self.elapsed - saved, self.size)
 

@@ -46,7 +46,7 @@ _COMPILING, _READS_TO_COMPILE = 240.0, 3
 """Seconds for which a JVM may compile, and how often a round then sends each read."""
 _FURTHER = 3.0
 """Quick rounds go on for so many seconds, so that one run of a compiler or a collector weighs little."""
-_UNPAUSED = 2.0
+_UNPAUSED = 3.0
 """Seconds for which the reads are sent as on a busy server."""
 _OF_THE_REST = 0.7
 """The share of the time until a deadline that the warm-up may take."""
@@ -167,34 +167,43 @@ class _Rounds:
             rounds.append(await self.measured(x))
         samples = {kind: [timing for one in rounds for timing in one[kind]] for kind in self.kinds}
         is_complete = reads and all(samples.values())
-        extra = await self._cost_of_waking(x, reads, self.costs(samples)) if is_complete else {}
-        return {kind: [one.without_waking(extra) for one in samples[kind]] or early[kind] for kind in samples}
+        shares = await self._cost_of_waking(x, reads, self.costs(samples)) if is_complete else {}
+        return {
+            kind: [one.without_waking(shares) for one in samples[kind]] or early[kind] for kind in samples
+        }
 
     async def _cost_of_waking(
         self, x: Experimenter, reads: Sequence[Shown], costs: Mapping[str, Cost]
     ) -> dict[str, float]:
         """A measured request wakes idle cores, and is therefore costlier than on a busy server.  So several
-        clients also send the reads at once.  Returns the difference for a request, by service."""
+        clients also send the reads at once.  Returns the share of the cost that this saves, by service."""
         await self.play_up_to(x, reads[-1])
         reads = [step for step in reads[-_SAMPLES:] if not self.is_late and await self.send(step) is not None]
-        answers, end = list[Response | None](), x.now + _UNPAUSED
+        answers, end = list[bool](), x.now + _UNPAUSED
 
         async def client() -> None:
             while reads and x.now < end and not self.is_late:
                 for step in reads:
-                    answers.append(await self.send(step))
+                    answers.append(await self._succeeds(step))
 
         before = await self._counters()
         for task in [x.spawn(client()) for _ in range(_CLIENTS)]:
             await task
         await x.sleep(_ENDING)
-        if not answers or None in answers:
+        if not answers or not all(answers):
             return {}
-        extra = {}
+        shares = {}
         for service, seconds in (await self._spent_since(before)).items():
             paused = statistics.fmean(costs[route_of(step.name)].mean(service) for step in reads)
-            extra[service] = paused - seconds / len(answers)
-        return extra
+            shares[service] = 1 - seconds / len(answers) / paused if paused else 0.0
+        return shares
+
+    async def _succeeds(self, step: Shown) -> bool:
+        """Unlike ``send``, it does not search the answer, which would leave the server idle meanwhile."""
+        try:
+            return (await self.exchange(step)).status == step.response.status
+        except Failure:
+            return False
 
     async def _counters(self) -> _Counters:
         used = await awaited(self.examination.subject.sandbox.used())
