@@ -13,7 +13,7 @@ import pytest
 
 from polyarch.own_systems.clock.build import library
 from polyarch.own_systems.clock.dials import Sleeper
-from polyarch.own_systems.clock.itinerary import DAY_AND_NIGHT, HOUR, Itinerary
+from polyarch.own_systems.clock.itinerary import DAY_AND_NIGHT, HOUR, Itinerary, next_tick
 from polyarch.own_systems.clock.keeper import Keeper
 from polyarch.own_systems.clock.programs import unmoved
 from polyarch.own_systems.clock.services import FOLDER, clock_variables
@@ -187,6 +187,23 @@ def test_a_timer_of_the_kernel_is_reported(tmp_path):
     code = "import signal, time; signal.alarm(60); time.sleep(60)"
     with running(tmp_path, sys.executable, "-S", "-c", code) as (keeper, _):
         assert until_asleep(keeper, 1).with_kernel_timers == ("web-0",)
+
+
+def test_so_is_a_timeout_that_is_left_to_the_kernel(tmp_path):
+    program = (
+        "import socket as s, struct, time\n"
+        "s.socket().setsockopt(s.SOL_SOCKET, s.SO_RCVTIMEO, struct.pack('ll', 5, 0))\n"
+        "time.sleep(100)"
+    )
+    with running(tmp_path, sys.executable, "-c", program) as (keeper, _):
+        assert until_asleep(keeper, 1).has_socket_timeouts
+
+
+def test_a_short_wait_stops_at_each_timer_but_not_at_each_tick():
+    tick, timer = Sleeper("web-0", 0.05, 0.1), Sleeper("web-0", 0.3, 2.0)
+    assert next_tick([tick, timer], 8.0) == pytest.approx(0.3, abs=0.01)
+    assert next_tick([tick], 8.0) == pytest.approx(2.0, abs=0.01)
+    assert next_tick([tick], 0.0) == pytest.approx(0.2, abs=0.01)
 
 
 def stops_for(*periods, begin=1_800_000_123.0):

@@ -32,3 +32,17 @@ def test_a_task_that_a_node_waits_for_is_not_collected_as_garbage() -> None:
 
     with open_session("local", EventLoop()) as session:
         assert session.perform(experiment) == 1
+
+
+@pytest.mark.slow
+@pytest.mark.local
+def test_an_interrupt_ends_an_experiment_that_awaits_its_clean_up() -> None:
+    async def experiment(x: Experimenter) -> None:
+        try:
+            session.interrupt()
+            await x.sleep(10)
+        finally:
+            await x.sleep(10)
+
+    with open_session("local", EventLoop()) as session, pytest.raises(asyncio.CancelledError):
+        session.perform(experiment)

@@ -147,7 +147,7 @@ def _judge(day: Day, usual: Outcome, expiry: Moment, late: Outcome) -> Finding |
         if states and _is_about(late, change):
             clause = told(states[0].kind, states[0].cells, 0, 1)
             evidence = (
-                f"After {spoken(expiry.seconds)}, {clause} by a timer, and {write.name} on that row then "
+                f"After {spoken(expiry.seconds)}, {clause} by a timer, and a later {write.name} on that row "
                 "still succeeds."
             )
             advice = "Check the row's state in the same statement or under a lock, and refuse a late request."
