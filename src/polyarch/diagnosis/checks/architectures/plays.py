@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
@@ -18,14 +19,15 @@ from polyarch.diagnosis.lab.instances.steps import (
     Send,
 )
 from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.runner.plans import no_patience
 from polyarch.diagnosis.lab.runner.visits import QUIET
 from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.observation import Observation
+from polyarch.diagnosis.oracle.usual.sent import is_write
 from polyarch.runtimes.links.call_names import may_write
 
 _SAMPLES = 6
 """So many runs agree by the toss of a coin once in 32 times, and a finding must still repeat."""
+_NEXT_PAGES = 4
 
 
 def learn(known: Unchanged) -> Steps[None]:
@@ -107,11 +109,23 @@ def patient_run(known: Unchanged) -> Steps[Run]:
     run: Run = {}
     prompt: set[str] = set()
     for step in known.steps:
-        is_awaited = (step.has_late_work or not step.is_read) and step.name not in prompt
-        run[step] = yield from Send(step, patience=(lambda _: known.wait) if is_awaited else no_patience)
-        if run[step].page.is_accepted and not late_writes(run[step].seen):
+        seconds = 0.0 if step.name in prompt else _wait_after(known, step)
+        run[step] = yield from Send(step, patience=partial(_always, seconds))
+        seen = run[step].seen
+        if run[step].page.is_accepted and not late_writes(seen) and not (step.is_read and seen.changes):
             prompt.add(step.name)
     return run
+
+
+def _wait_after(known: Unchanged, step: Shown) -> float:
+    """When the journey was shown, the work of a page may have fallen to the next pages."""
+    if step.has_late_work or not step.is_read:
+        return known.wait
+    pages = itertools.takewhile(
+        lambda page: page.is_read, step.journey.shown[step.at : step.at + _NEXT_PAGES]
+    )
+    has_written = any(is_write(timed) for page in pages for timed in page.seen.calls)
+    return min(known.wait, 3 * QUIET) if has_written else 0.0
 
 
 def before(known: Unchanged, step: Shown) -> list[Shown]:

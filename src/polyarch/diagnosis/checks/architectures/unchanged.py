@@ -22,6 +22,7 @@ from polyarch.diagnosis.oracle.passages import Passage
 from polyarch.diagnosis.oracle.usual.effects import Pattern
 from polyarch.diagnosis.oracle.usual.facts import Fact, Kind
 from polyarch.diagnosis.oracle.usual.requests import Usual
+from polyarch.diagnosis.oracle.usual.sent import is_write
 from polyarch.runtimes.links.call_names import MAIL, may_write
 
 _QUOTED = 3
@@ -100,8 +101,20 @@ class Unchanged:
         return all(any(change.store == store for change in own) for own in changes)
 
     def late_writes(self, step: Shown) -> list[Call]:
-        """The calls that write after its answer."""
-        return next(filter(None, (late_writes(sample.seen) for sample in self.samples(step))), [])
+        """The calls that write after its answer, or may do so."""
+        samples = [sample.seen for sample in self.samples(step)]
+        found = [*map(late_writes, samples), *(map(self._handed_on, samples) if step.is_read else ())]
+        return next(filter(None, found), [])
+
+    def _handed_on(self, seen: Observation) -> list[Call]:
+        """The writes that a page has left to another program, or that were not over at its answer.  On a
+        busy machine they may seem to have come first."""
+        programs = {name for name, product in self.context.products.items() if not product}
+        found = []
+        for timed in filter(is_write, seen.calls if seen.changes else ()):
+            if {timed.call.caller, timed.call.callee} <= programs or timed.end > seen.answers[0].seconds:
+                found.append(timed.call)
+        return found
 
     def only_reads(self, step: Shown) -> bool:
         """What a read writes before its answer is not compared, since it may just fill a cache."""
