@@ -4,7 +4,7 @@ It first measures the costs as ``polyarch calibrate`` does, which uses three of 
 if a simulation with them differs from the live run by more than a factor of 2.  The last column has the
 default costs, which come from another run, and perhaps from another machine.
 
-``docs/scale/predictions.md`` has the results.
+``docs/scale/predictions.md`` explains these costs.
 """
 
 from __future__ import annotations

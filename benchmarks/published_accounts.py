@@ -1,7 +1,7 @@
 """The answers of ``polyarch choose`` for ten published accounts of real systems, in ``accounts/``.
 
 Each description begins with the real design, the published figures and the assumptions.  The sources and the
-comparison are in ``docs/choose/results.md``.
+comparison are in ``accounts/README.md``.
 """
 
 from __future__ import annotations

@@ -4,6 +4,9 @@ reference: $(INSTALLED) ## Write docs/reference/commands.md and docs/reference/a
 	$(BIN)/python docs/reference.py
 	$(BIN)/python docs/api.py
 
+figures: $(INSTALLED) ## Write the manual's figures from the records in docs/figures
+	$(BIN)/python docs/figures.py
+
 answers: $(INSTALLED) ## Measure the answers that docs/answers lacks
 	$(BIN)/python docs/answers.py
 
@@ -35,4 +38,4 @@ lock: ## Resolve and upgrade the dependencies; needs uv
 	$(COMPILE) --group browser --constraint requirements/base.lock --constraint requirements/dev.lock \
 		--output-file requirements/browser.lock
 
-.PHONY: reference answers pictures web programs lock
+.PHONY: reference figures answers pictures web programs lock

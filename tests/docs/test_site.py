@@ -126,6 +126,16 @@ def test_the_page_of_the_api_has_todays_docstrings() -> None:
     assert (ROOT / "docs/reference/api.md").read_text() == made, "run: make reference"
 
 
+def test_the_figures_are_those_of_the_records_and_each_stands_once() -> None:
+    figures = runpy.run_path(str(ROOT / "docs/figures.py"))
+    pages = figures["pages"]()
+    for page, text in pages.items():
+        assert page.read_text() == text, "run: make figures"
+    shown = [found[2] for text in pages.values() for found in figures["BLOCK"].finditer(text)]
+    recorded = {file.stem.partition("-")[0] for file in ROOT.glob("docs/figures/*.json")}
+    assert sorted(shown) == sorted(recorded)
+
+
 def test_the_pictures_of_cap_show_what_each_store_gives_up() -> None:
     cap = runpy.run_path(str(ROOT / "docs" / "cap.py"))
 

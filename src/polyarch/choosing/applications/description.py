@@ -205,7 +205,7 @@ class Semaphore(Record, frozen=True):
 
 
 class Prices(Record, frozen=True):
-    """Per GB.  The defaults are AWS's for Virginia; ``docs/choose/bytes-and-peaks.md`` has sources."""
+    """Per GB.  The defaults are AWS's for Virginia; ``docs/choose/description.md`` has sources."""
 
     storage: float = 0.08
     """For a month (EBS gp3)."""

@@ -1,0 +1,151 @@
+"""Writes the manual's measured figures from the records in ``docs/figures``: ``make figures``.
+
+A page marks a place with ``<!-- figures: NAME -->`` and ``<!-- end -->``.  The records ``NAME.json`` and
+``NAME-*.json`` fill it.  A record either has its table under ``rows``, or is what ``benchmarks/NAME.py``
+writes with ``--json``.  It may add a ``note`` about its run.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections import Counter
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any
+
+DOCS = Path(__file__).parent
+BLOCK = re.compile(r"(<!-- figures: (\w+) -->\n).*?(<!-- end -->)", re.DOTALL)
+
+Record = dict[str, Any]
+Rows = Iterator[dict[str, Any]]
+
+APPLICATIONS = {
+    "kinto": "Kinto, in Python",
+    "parse": "Parse Server, in Node.js",
+    "wordpress": "WordPress, in PHP",
+    "library": "a small library in Spring Boot, written for this",
+}
+SIMULATED = {
+    "pairs 1,000": "1,000 pairs of client and server",
+    "pairs 100,000": "100,000 pairs",
+    "Chord 100,000": "Chord lookups among 100,000 peers",
+}
+
+
+def grouped(entries: list[Record], key: str) -> dict[str, list[Record]]:
+    """The entries for each value of a key, in their order."""
+    groups: dict[str, list[Record]] = {}
+    for entry in entries:
+        groups.setdefault(entry[key], []).append(entry)
+    return groups
+
+
+def reports(record: Record) -> Rows:
+    """The outcomes of each set of reported bugs."""
+    for name, entries in grouped(record["reports"], "half").items():
+        bugs = Counter(entry["bug"] for entry in entries if "bug" in entry)
+        yield {
+            "set": f"`{name}`",
+            "bugs": bugs.total(),
+            "found": bugs["found"],
+            "not tested": bugs["not tested"] + bugs["did not run"],
+            "falsely cleared": bugs["falsely cleared"],
+            "corrected versions with a finding": sum(entry.get("twin") == "blamed" for entry in entries),
+        }
+
+
+def released(record: Record) -> Rows:
+    """The released applications, and their sums.  A pair of numbers stands for "3 of 4"."""
+    rows = record["rows"]
+    yield from rows
+    total: Record = {}
+    for column, first in rows[0].items():
+        cells = [row[column] for row in rows]
+        if isinstance(first, list):
+            total[column] = [sum(part) for part in zip(*cells, strict=True)]
+        elif isinstance(first, int):
+            total[column] = sum(cells)
+    yield total | {"application": "all", "seconds": ""}
+
+
+def planned_capacity(record: Record) -> Rows:
+    """Each run of each application, as it is."""
+    unchanged = [run for run in record["capacities"] if run["setup"] == "as it is"]
+    for name, runs in grouped(unchanged, "application").items():
+        yield {
+            "application": APPLICATIONS.get(name, name),
+            "live": "; ".join(f"{run['per_s']:,.0f}" for run in runs),
+            "plan": "; ".join(f"{run['predicted_per_s']:,.0f}" for run in runs),
+            "error": "; ".join(f"{100 * (run['predicted_per_s'] / run['per_s'] - 1):+.0f} %" for run in runs),
+        }
+
+
+def simulator(record: Record) -> Rows:
+    """The compiled kernel's rates."""
+    for name, work in SIMULATED.items():
+        thousands = record["figures"][f"{name}, compiled: thousand events per second"]["median"]
+        yield {"work": work, "messages per second": round(thousands) * 1000}
+
+
+def overlays(record: Record) -> Rows:
+    """The overlays that answer lookups, with a million peers."""
+    for name, overlay in record["overlays"].items():
+        if found := overlay.get("sizes", {}).get("1000000"):
+            yield {
+                "overlay": f"`{name}`",
+                "build": f"{found['build_s']:.0f} s",
+                "peak memory": f"{found['peak_mb'] / 1000:.1f} GB",
+                "one lookup": f"{found['lookups_us_per_lookup'] / 1000:.3g} ms",
+                "repair": f"{found['repair_s']:.0f} s",
+            }
+
+
+TABLES: dict[str, Callable[[Record], Rows]] = {
+    table.__name__: table for table in (reports, released, planned_capacity, simulator, overlays)
+}
+
+
+def cell(value: Any) -> str:
+    """A value as a table shows it."""
+    if isinstance(value, list):
+        return " of ".join(map(cell, value))
+    return f"{value:,}" if isinstance(value, int) else str(value)
+
+
+def conditions(record: Record) -> str:
+    """The hardware of a run, and its note."""
+    sentence = "The hardware was not recorded."
+    if machine := record.get("environment"):
+        processor = f" ({machine['processor']})" if machine.get("processor") else ""
+        sentence = f"Measured on {machine['cores']} cores{processor}."
+    return f"{sentence} {record.get('note', '')}".strip()
+
+
+def block(name: str) -> str:
+    """The table of a name's records, with the conditions of their runs."""
+    folder = DOCS / "figures"
+    files = [folder / f"{name}.json", *sorted(folder.glob(f"{name}-*.json"))]
+    records = [json.loads(file.read_text()) for file in files]
+    rows_of = TABLES.get(name, lambda record: record["rows"])
+    rows = [row for record in records for row in rows_of(record)]
+    columns = list(rows[0])
+    rules = ["---" if isinstance(rows[0][column], str) else "---:" for column in columns]
+    lines = [columns, rules, *([cell(row[column]) for column in columns] for row in rows)]
+    table = "".join(f"| {' | '.join(line)} |\n" for line in lines)
+    return f"\n{table}\n{' '.join(dict.fromkeys(map(conditions, records)))}\n\n"
+
+
+def pages() -> dict[Path, str]:
+    """Each page that has figures, as it should be."""
+    texts = {page: page.read_text() for page in sorted(DOCS.glob("*/*.md"))}
+    return {
+        page: BLOCK.sub(lambda found: found[1] + block(found[2]) + found[3], text)
+        for page, text in texts.items()
+        if BLOCK.search(text)
+    }
+
+
+if __name__ == "__main__":
+    for path, content in pages().items():
+        path.write_text(content)
