@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from typing import NamedTuple
 from urllib.parse import urljoin, urlsplit
@@ -12,6 +13,7 @@ from polyarch.diagnosis.lab.steps import Steps
 from polyarch.own_systems.workload.markup import tags_of
 
 CAUSE = "missing-asset"
+_HERE = re.compile(r"((localhost|127\.0\.0\.1)(:\d+)?)?")
 _LOADED = {"stylesheet", "modulepreload"}
 """The values of a link's ``rel`` without which a page is broken."""
 
@@ -45,7 +47,7 @@ def assets_of(page: Outcome) -> list[str]:
                 found.append(urlsplit(urljoin(base, link.strip())))
         except ValueError:
             continue
-    own = (url for url in found if url.path[:1] == "/" and url.hostname in (None, "localhost", "127.0.0.1"))
+    own = (url for url in found if url.path[:1] == "/" and _HERE.fullmatch(url.netloc))
     return [f"{url.path}?{url.query}".rstrip("?") for url in own]
 
 
