@@ -1,10 +1,11 @@
 """How many publicly reported bugs ``polyarch break`` finds: those of ``tests/corpus/reports``.
 
-    python benchmarks/reports.py [--half seen|unseen|both|services] [--only NAME ...] [--jobs N] [--keep DIR]
+    python benchmarks/reports.py [--half HALF] [--only NAME ...] [--jobs N] [--keep DIR]
 
 A bug is found if the run fails with a finding of a fitting kind, at the bug's requests or tables.  Otherwise
 it is falsely cleared, unless the run leaves the target of such a kind untested.  A twin is blamed by any
-finding that fails the run.  Tune with the seen half only.
+finding that fails the run.  Tune with the seen half only.  The half ``later`` is run without targets, and
+judged as its ``SELECTION.md`` says.
 """
 
 from __future__ import annotations
@@ -33,6 +34,7 @@ import kit  # noqa: E402
 
 FAILING = ("race", "twice", "partial", "lost")
 MONOLITHS = 40
+WITH_TARGETS = 50
 JOURNEY = "python3 -c 'import app, kit; app.journey(kit.User())'"
 SERVERS = {
     "postgres": ("postgres:16", 5432, "/var/lib/postgresql/data", {"POSTGRES_HOST_AUTH_METHOD": "trust"}),
@@ -49,7 +51,9 @@ SERVERS = {
 
 
 def write_project(file: Path, folder: Path, fixed: bool) -> kit.Report:
-    report = kit.load(file, fixed)["REPORT"]
+    app = kit.load(file, fixed)
+    report = app["REPORT"]
+    start = "app.main()" if "main" in app else "kit.serve()"
     folder.mkdir(parents=True, exist_ok=True)
     shutil.copy(file, folder / "app.py")
     shutil.copy(CORPUS / "kit.py", folder)
@@ -82,7 +86,7 @@ def write_project(file: Path, folder: Path, fixed: bool) -> kit.Report:
         "depends_on": list(services),
     }
     services["web"] = program | {
-        "command": "python3 -c 'import app, kit; kit.serve()'",
+        "command": f"python3 -c 'import app, kit; {start}'",
         "ports": ["127.0.0.1:8000:8000"],
     }
     for name, port in ports.items():
@@ -92,7 +96,7 @@ def write_project(file: Path, folder: Path, fixed: bool) -> kit.Report:
                 "command": f"python3 -c 'import app, kit; kit.serve({port})' {name}",
                 "expose": [port],
             }
-    if kit.TIMERS or kit.CONSUMERS:
+    if report.workers and (kit.TIMERS or kit.CONSUMERS):
         services["worker"] = program | {
             "command": "python3 -c 'import app, kit; kit.work()'",
             "deploy": {"replicas": report.workers},
@@ -100,6 +104,15 @@ def write_project(file: Path, folder: Path, fixed: bool) -> kit.Report:
     compose = {"services": services, "volumes": {store.name: {} for store in kit.STORES}}
     (folder / "compose.yaml").write_text(yaml.safe_dump(compose))
     return report
+
+
+def write_old_version(folder: Path) -> None:
+    """Copy the project to ``before``, with the application's ``VERSION`` set back."""
+    old = folder / "before"
+    old.mkdir(exist_ok=True)
+    for name in "compose.yaml", "kit.py", "schema.sql":
+        shutil.copy(folder / name, old)
+    (old / "app.py").write_text((folder / "app.py").read_text().replace("VERSION = 2", "VERSION = 1"))
 
 
 def run(folder: Path, *options: str) -> tuple[int, dict[str, Any]]:
@@ -119,9 +132,13 @@ def run(folder: Path, *options: str) -> tuple[int, dict[str, Any]]:
     return done.returncode, json.loads(record.read_text()) if record.exists() else {}
 
 
-def describes(finding: dict[str, Any], report: kit.Report) -> bool:
+def points_at(finding: dict[str, Any], report: kit.Report) -> bool:
     where = json.dumps([finding.get(field) for field in ("request", "call", "evidence", "story")])
-    return finding["kind"] in report.kinds and bool(re.search(report.at, where))
+    return bool(re.search(report.at, where))
+
+
+def describes(finding: dict[str, Any], report: kit.Report) -> bool:
+    return finding["kind"] in report.kinds and points_at(finding, report)
 
 
 def blames(finding: dict[str, Any], kinds: Sequence[str]) -> bool:
@@ -130,6 +147,30 @@ def blames(finding: dict[str, Any], kinds: Sequence[str]) -> bool:
 
 
 def measure(folder: Path, report: kit.Report, fixed: bool) -> str:
+    method = measure_with_targets if report.position <= WITH_TARGETS else measure_plainly
+    outcome = method(folder, report, fixed)
+    print(f"{folder.name}: {outcome}", file=sys.stderr, flush=True)
+    return outcome
+
+
+def measure_plainly(folder: Path, report: kit.Report, fixed: bool) -> str:
+    """The outcome of the command that a user would type.  A finding may be of any kind."""
+    if "--since" in report.options:
+        write_old_version(folder)
+    code, record = run(folder, "--time-limit", "2min", *report.options)
+    if not record:
+        return "did not run"
+    findings = [each for each in record.get("findings", []) if each.get("cause") != "repeated-amount"]
+    if any(points_at(finding, report) for finding in findings):
+        return "blamed" if fixed else "found"
+    if fixed and code == 1:
+        return "blamed"
+    if code == 3 or record.get("unjudged") or record.get("undecided"):
+        return "not tested"
+    return "cleared" if fixed else "falsely cleared"
+
+
+def measure_with_targets(folder: Path, report: kit.Report, fixed: bool) -> str:
     kinds = report.kinds
     if fixed:
         kinds = FAILING + ("stuck",) * (report.position > MONOLITHS)
@@ -145,7 +186,6 @@ def measure(folder: Path, report: kit.Report, fixed: bool) -> str:
     else:
         decided = [target.get("met") or target.get("measured") for target in record.get("expected", [])]
         outcome = "falsely cleared" if decided and all(decided) else "not tested"
-    print(f"{folder.name}: {outcome}", file=sys.stderr, flush=True)
     return outcome
 
 
@@ -162,7 +202,7 @@ def totals(results: list[dict[str, str]]) -> list[str]:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--half", choices=["seen", "unseen", "both", "services"], default="seen")
+    parser.add_argument("--half", choices=["seen", "unseen", "both", "services", "later"], default="seen")
     parser.add_argument("--only", nargs="+", metavar="NAME", default=[""], help="parts of the files' names")
     parser.add_argument("--jobs", type=positive, default=1, help="how many runs at once")
     parser.add_argument("--keep", type=Path, metavar="DIR", help="keep the projects and their output there")

@@ -1,6 +1,7 @@
 """What the applications share: a web server, timers, queues, clients of stores and services, and a user.
 
 In a project, the application is ``app.py``, and ``python -c 'import app, kit; kit.serve()'`` serves it.
+An application that starts in another way has a ``main`` of its own.
 """
 
 import asyncio
@@ -47,6 +48,8 @@ class Report:
     """Why the real program is not used."""
     workers: int = 1
     also: tuple[str, ...] = ()
+    options: tuple[str, ...] = ()
+    """What a user adds to ``polyarch break`` to ask about replicas or an upgrade."""
 
     @property
     def kinds(self):
@@ -338,12 +341,23 @@ class Handler(BaseHTTPRequestHandler):
     do_POST = do_PUT = do_PATCH = do_GET
 
 
-def serve(port=8000):
+def serve(port=8000, server=ThreadingHTTPServer, handler=Handler):
     for store in STORES:
         if isinstance(store, Sqlite):
             attempt(store.create)
-    ThreadingHTTPServer.request_queue_size = 128
-    ThreadingHTTPServer(("127.0.0.1", port), Handler).serve_forever()
+    server.request_queue_size = 128
+    server(("127.0.0.1", port), handler).serve_forever()
+
+
+@contextmanager
+def serving(server=ThreadingHTTPServer, handler=Handler):
+    """The address of a real server, for a proof that needs one."""
+    with server(("127.0.0.1", 0), handler) as running:
+        threading.Thread(target=running.serve_forever, args=(0.01,)).start()
+        try:
+            yield f"http://127.0.0.1:{running.server_port}"
+        finally:
+            running.shutdown()
 
 
 def work():

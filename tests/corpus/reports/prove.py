@@ -122,6 +122,8 @@ class Trial(kit.User):
         self.left -= len(copies)
 
     def passes(self, app):
+        if "migrate" in app and self.mode != "clash":
+            app["migrate"]()
         try:
             if app["clash" if self.mode == "clash" else "journey"](self) is False:
                 return False
@@ -215,7 +217,7 @@ def problems(file):
     if is_hidden:
         yield "the bug does not show"
     twin = kit.load(file, fixed=True)
-    between_services = ["error", "late"] if file.parent.name == "services" else []
+    between_services = ["error", "late"] if file.parent.name == "services" or kit.SERVICES else []
     for each in dict.fromkeys(["plain", "crash", "retry", "again", "double", *between_services, mode]):
         with redirect_stderr(io.StringIO() if each == "error" else sys.stderr):
             is_right = survives(twin, each)
