@@ -15,6 +15,7 @@ SCENES = {
     "overlap": (None, [ORDER, PAYMENT], "timer-race"),
     "reservation": (None, [ORDER, PAYMENT], "expiry-error"),
     "refund": (None, [ORDER], "timer-twice"),
+    "crash": (None, [ORDER], "timer-crash"),
     "night": (None, [ORDER], "timer-skipped"),
 }
 """For each, its architecture, its journey, and the cause of its finding."""

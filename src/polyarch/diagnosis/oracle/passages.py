@@ -45,6 +45,8 @@ class Passage(NamedTuple):
     """Whether a leap has ended a program or its session, and with that the passage."""
     response: Response | None = None
     """The answer to the request that was sent while a timer was held."""
+    crashes: Sequence[tuple[str, str]] = ()
+    """The services that have ended with a failure, each with its error."""
 
     @property
     def calls(self) -> list[Timed]:

@@ -13,6 +13,8 @@ IN_A_VIEW, IN_A_CONTAINER = f"/dev/shm/.{FOLDER}", f"/dev/.{FOLDER}"
 """Where a service sees it.  The ``/dev`` of a local view is the machine's, like some ``/dev/shm``."""
 STORES = "PostgreSQL", "Redis", "MySQL"
 """The products that share the clock.  Brokers keep the real time, since a leap would end their sessions."""
+WITHOUT_SESSIONS = ("", *STORES, "nginx")
+"""The products that bear any number of leaps.  The clients of others would miss their servers' heartbeats."""
 
 
 def clocked(services: Iterable[tuple[str, Service]]) -> tuple[list[str], list[str]]:

@@ -106,5 +106,7 @@ def moves_sentence(found: Diagnosis) -> str:
             conditional.setdefault(row.because, []).append(row.name)
     clauses += (f"works with {several(names)} if {clause}" for clause, names in conditional.items())
     seconds = found.calls.seconds if found.calls else 0.0
-    subject = "What could be tested" if found.dropped else "This journey"
+    about_rows = tuple(f"{row.name}: " for row in found.moves)
+    is_partial = found.dropped or any(not reason.startswith(about_rows) for reason in found.undecided)
+    subject = "What could be tested" if is_partial else "This journey"
     return f"{subject} {'; it '.join(clauses)} ({seconds:.0f} s)." if clauses else "Nothing could be tried."

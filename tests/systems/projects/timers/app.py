@@ -121,6 +121,7 @@ TIMERS = {
     "fee": (60, take_the_fee),
     "payment": (2, cancel_if_unpaid),
     "overlap": (30, cancel_if_unpaid),
+    "crash": (3600, lambda: SOUND or os.abort()),
     "poller": (2, ship),
     "refund": (30, refund),
     "lease": (30, invoice),

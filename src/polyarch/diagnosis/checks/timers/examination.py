@@ -26,7 +26,7 @@ from polyarch.diagnosis.oracle.call_records import Calls, Gap
 from polyarch.diagnosis.oracle.observation import Context
 from polyarch.diagnosis.oracle.usual.facts import place_of
 
-_DAY = "a day and a night"
+_DAY, _FAULTS = "a day and a night", "faults in timers"
 
 
 def with_time(found: Diagnosis, lab: JourneyLab, scope: Scope, end: State, deadline: float) -> Diagnosis:
@@ -56,6 +56,9 @@ def with_time(found: Diagnosis, lab: JourneyLab, scope: Scope, end: State, deadl
     calls = calls.plus(kinds).plus(Calls(not_made=(TIMERS,), timers=tuple(dict.fromkeys(sentences))))
     findings = [_completed(one, scope) for entry in engine.ledger for one in entry.findings]
     found = replace(found, calls=calls, findings=tuple(ranked([*(found.findings or ()), *findings])))
+    if (faults := engine.ledger.by_key.get(_FAULTS)) and faults.conclusion is None:
+        reason = f"not all timers that change data were tested: {(faults.obstacle or why).rstrip('.')}"
+        found = replace(found, undecided=(*found.undecided, reason))
     return with_timers_reached(found, lab)
 
 
@@ -69,6 +72,7 @@ def _let_a_day_pass(context: Context, end: State, writes: Sequence[Shown], scope
         yield Remark(f"The slow timers of {service} were not tested, because {why}.")
     yield Doubt([*_unexpired(context, writes, [*unmoved])])
     if day.passage.is_cut_short:
+        yield from jobs.report_a_crash(day)
         return Finished()
     planned = []
     for write in writes if scope.races else ():
@@ -78,7 +82,7 @@ def _let_a_day_pass(context: Context, end: State, writes: Sequence[Shown], scope
             planned.append(Experiment(key=f"expiry before {write.name}", run=run, decides=cells))
     if timers and scope.ways_at_calls:
         run = partial(jobs.break_the_timers, day, scope)
-        planned.append(Experiment(key="faults in timers", run=run, phase=1))
+        planned.append(Experiment(key=_FAULTS, run=run, phase=1))
     yield Schedule(planned)
     return Finished("" if unmoved else f"{_DAY} have passed")
 

@@ -14,7 +14,7 @@ from polyarch.diagnosis.engine.experiment import Conclusion, Finished, NotApplic
 from polyarch.diagnosis.engine.scope import Scope
 from polyarch.diagnosis.engine.steps import Remark, Report
 from polyarch.diagnosis.findings.record import Finding
-from polyarch.diagnosis.lab.instances.steps import Advance
+from polyarch.diagnosis.lab.instances.steps import Advance, Restart
 from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle import hints
 from polyarch.diagnosis.oracle.aims import AT_A_CALL, KILLED, LOST_REPLY, LOST_REQUEST, Aim
@@ -22,6 +22,7 @@ from polyarch.diagnosis.oracle.checkers.wording import name_of, told
 from polyarch.diagnosis.oracle.passages import Passage, spoken, work_in
 from polyarch.diagnosis.oracle.usual.facts import Kind
 from polyarch.own_systems.clock.itinerary import HOUR, MINUTE
+from polyarch.own_systems.clock.services import WITHOUT_SESSIONS
 
 _Experiment = Callable[[], Steps[Finding | None]]
 _CALLS, _QUICK = 4, 2
@@ -41,6 +42,28 @@ def break_the_timers(day: Day, scope: Scope) -> Steps[Conclusion]:
             if (yield from _report_if_it_repeats(timer, experiment)):
                 break
     return Finished()
+
+
+def report_a_crash(day: Day) -> Steps[None]:
+    """Beside a server that keeps the real time, the leap itself may be the cause."""
+    if not day.passage.crashes or not {*day.context.products.values()} <= {*WITHOUT_SESSIONS}:
+        return
+    service, error = day.passage.crashes[0]
+    yield Restart(day.end, keeps_files=True)
+    if service in dict((yield from Advance()).crashes):
+        found = Finding(
+            kind="down",
+            severity="warning",
+            title="A timer ends its program",
+            part=service,
+            service=service,
+            fault=KILLED,
+            cause="timer-crash",
+            evidence=f"While a day passes without any request, {service} crashes: {error.rstrip('.')}.",
+            advice="Repair that timer's work, or catch its errors.",
+            repeat="",
+        )
+        yield Report(found)
 
 
 def _experiments(day: Day, control: Passage, timer: Timer, scope: Scope) -> list[_Experiment]:

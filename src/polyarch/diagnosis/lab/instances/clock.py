@@ -115,7 +115,7 @@ class Clock:
         down = [name for name in programs if service_of(name) in order.down]
         for name in down:
             await awaited(self.subject.programs[name].kill())
-        log = _Log(self.visitor, order)
+        log, crashes = _Log(self.visitor, order), len(self.visitor.crashes)
         await log.begin(x)
         if unmoved and order.is_close:
             await x.sleep(min(order.seconds, WINDOW))
@@ -132,7 +132,8 @@ class Clock:
         if await self.visitor.stopped_gap():
             unmoved += ((service_of(name), "a timer needs a host outside the run") for name in programs)
         unmoved = [*dict(reversed(unmoved)).items()]
-        return Passage(log.moments, unmoved, log.has_struck, log.is_cut_short, log.response)
+        crashed = self.visitor.crashes[crashes:]
+        return Passage(log.moments, unmoved, log.has_struck, log.is_cut_short, log.response, crashed)
 
     async def _travel(
         self, x: Experimenter, order: steps.Advance, log: _Log, *, is_close: bool

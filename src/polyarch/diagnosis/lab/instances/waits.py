@@ -12,10 +12,8 @@ from polyarch.diagnosis.lab.instances.clock import Clock
 from polyarch.diagnosis.lab.runner.visits import QUIET
 from polyarch.diagnosis.lab.subject import awaited
 from polyarch.own_systems.clock.itinerary import Itinerary, next_tick
-from polyarch.own_systems.clock.services import STORES
+from polyarch.own_systems.clock.services import WITHOUT_SESSIONS
 
-_WITHOUT_SESSIONS = ("", *STORES, "nginx")
-"""The products that bear any number of leaps.  The clients of others would miss their servers' heartbeats."""
 _SLOW_JOB, _MOST_HASTENED = 20.0, 200.0
 """Seconds that a silent worker gets for its job, and that all get together, since tokens expire."""
 
@@ -58,7 +56,7 @@ class Waits:
         services = self.subject.services
         if self.is_suspended or self.clock.obstacle or self._awaits_a_stand_in():
             return False
-        if any(services[name].what not in _WITHOUT_SESSIONS for name in self.subject.parts):
+        if any(services[name].what not in WITHOUT_SESSIONS for name in self.subject.parts):
             return False
         return not await awaited(self.clock.unmoved())
 

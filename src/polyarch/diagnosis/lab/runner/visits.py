@@ -92,6 +92,8 @@ class Visitor:
         """The services that have ended by themselves, once for each time."""
         self.last_words: dict[str, str] = {}
         """By service, the error with which it has last ended."""
+        self.crashes: list[tuple[str, str]] = []
+        """The services that have ended with a failure, each time with its error."""
         self.left_down: dict[str, str] = {}
         """Those that no restart policy would have started again in this experiment, with their errors."""
 
@@ -191,6 +193,8 @@ class Visitor:
         for process, end in ended.items():
             self.ended.append(service_of(process))
             self.last_words[service_of(process)] = end.cause
+            if end.status:
+                self.crashes.append((service_of(process), end.cause))
             if not self.subject.services[service_of(process)].returns_after(end.status):
                 self.left_down[self.services[process]] = end.cause
             with contextlib.suppress(ComponentError):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import partial
 
 from polyarch.diagnosis.checks.writes.kind import ExperimentKind, Inquiry
@@ -16,29 +16,35 @@ from polyarch.diagnosis.lab.steps import SendAfterClosing, Steps
 from polyarch.diagnosis.oracle.aims import LOST_REPLY, Call
 
 CAUSE = "closed-connection"
+_MOST = 6
+"""Kinds of request for each store.  Most programs have one pool for all."""
 
 
 def about_pages(notes: Notes) -> Iterator[Inquiry]:
-    """One for each program and store."""
-    links: set[tuple[str, str]] = set()
-    for step in *notes.writes, *notes.readers:
+    """One for each program and store.  A page may keep a connection of its own, so several are asked."""
+    users: dict[tuple[str, str], dict[str, tuple[Shown, Call]]] = {}
+    for step in *notes.writes[:1], *notes.readers, *notes.writes[1:]:
         if not (isinstance(step, Shown) and step.works and step.reset == Reset.REWIND):
             continue
         context = step.usual.context
         for call in filter(step.usual.is_awaited, step.calls):
             is_to_a_store = call.callee in context.feeds and not context.products.get(call.caller)
-            is_wanted = not notes.scope.parts or call.callee in notes.scope.parts
-            if is_to_a_store and is_wanted and (call.caller, call.callee) not in links:
-                links.add((call.caller, call.callee))
-                yield Inquiry(step, partial(_close, notes, step, call), is_extra=True)
+            if is_to_a_store and (not notes.scope.parts or call.callee in notes.scope.parts):
+                users.setdefault((call.caller, call.callee), {}).setdefault(step.name, (step, call))
+    for by_name in users.values():
+        asked = [*by_name.values()][:_MOST]
+        yield Inquiry(asked[0][0], partial(_close, notes, asked), is_extra=True)
 
 
-def _close(notes: Notes, step: Shown, call: Call) -> Steps[Conclusion]:
-    for _ in range(2):
-        status = yield from SendAfterClosing(step, call)
-        if status is None or 0 < status < 500:
-            return Finished()
-    yield Report(_finding(notes, call, f"answers {status}" if status else "gets no answer"))
+def _close(notes: Notes, asked: Sequence[tuple[Shown, Call]]) -> Steps[Conclusion]:
+    for step, call in asked:
+        for _ in range(2):
+            status = yield from SendAfterClosing(step, call)
+            if status is None or 0 < status < 500:
+                break
+        else:
+            yield Report(_finding(notes, call, f"answers {status}" if status else "gets no answer"))
+            break
     return Finished()
 
 
