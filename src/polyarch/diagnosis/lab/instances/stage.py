@@ -72,7 +72,9 @@ class MoveStage:
         if order.frozen:
             await awaited(self.instances.freeze(order.frozen))
         seen = Observation(answers=(answer,), marks=(step.mark,) if step.mark else (), rewound=True)
-        seen = await visitor.settled(x, seen, 0.0 if step.is_read else _AFTER_A_WRITE, order.patience)
+        answered = [call for call, timed in step.calls.items() if timed.answered and not order.frozen]
+        quiet = 0.0 if step.is_read else _AFTER_A_WRITE
+        seen = await visitor.settled(x, seen, quiet, order.patience, answered)
         if is_kept_back:
             seen = replace(seen, calls=tuple(timed for timed in seen.calls if not timed.struck))
         if not order.is_aside and (answer.accepted or response.status == step.response.status):

@@ -42,9 +42,11 @@ class Waits:
         await awaited(self.operations.clock("begin", seconds))
         began = visitor.now(x)
         try:
-            while not await self._must_stop(x, until) and (now := visitor.now(x)) < end:
-                reading = await awaited(self.operations.clock("read"))
-                if reading.with_kernel_timers or reading.is_busy:
+            while not await self._must_stop(x, until):
+                reading, now = await awaited(self.operations.clock("read")), visitor.now(x)
+                if reading.is_busy:  # as when a new instance loads its code; that is no silence
+                    visitor.active = now
+                if reading.with_kernel_timers or reading.is_busy or now >= end:
                     break
                 step = next_tick(reading.sleepers, now - max(began, visitor.active))
                 await self._leap(reading.date + min(step, end - now), reading.ahead)
