@@ -38,7 +38,7 @@ class PaperMoves:
         self.handle, self.job, self.timer = handle, job, timer
         self.rows, self.mounted, self.states, self.tokens = [], {}, [], {}
         self.memory, self.files = {0: {}}, [{}, {}]
-        journey, jar = Journey(SimpleNamespace(context=CONTEXT)), {}
+        journey, jar = Journey(SimpleNamespace(context=CONTEXT, skipped=0.0)), {}
         for line in lines:
             step = Shown(journey, "web", Request(*line.split(), b"", dict(jar)), self.state())
             outcome = self.send(steps.Send(step, is_aside=True))

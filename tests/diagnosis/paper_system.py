@@ -34,6 +34,8 @@ class PaperSystem:
         self.serve, self.rows, self.memory, self.states, self.now = serve, {}, {}, [], 0.0
         self.aims, self.calls, self.name, self.plans, self.restarts = {}, [], "", [], 0
         visitor = self.visitor = mock.AsyncMock(ended=[], left_down={}, services={"web-0": "web"})
+        visitor.skipped = visitor.poll_interval = 0.0
+        visitor.now, visitor.waits = lambda x: x.now, None
         visitor.context = Context(feeds=("db",), **context)
         visitor.subject.services, visitor.subject.system.front_service = {}, "web"
         visitor.changes.configure_mock(rewind=self._rewind, shared={}, brokers=())

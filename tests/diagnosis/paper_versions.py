@@ -158,7 +158,7 @@ def changes(before, after):
 
 def upgrade(old, new, *lines, named=None, builders=(), unseen=()):
     """The rows of the table by stage, and the findings."""
-    first, journey = Copy([new, new]), Journey(SimpleNamespace(context=CONTEXT))
+    first, journey = Copy([new, new]), Journey(SimpleNamespace(context=CONTEXT, skipped=0.0))
     for line in lines:
         method, target, *body = line.split(" ", 2)
         kind = "x-www-form-urlencoded" if "=" in line else "json"

@@ -37,7 +37,7 @@ def test_a_sandbox_with_a_way_out_is_not_shared(monkeypatch, way_out, is_shared)
 def test_tests_that_write_past_the_application_keep_all_in_the_first_copy(monkeypatch, was_bypassed, offered):
     monkeypatch.setattr(journey_copies, "way_out", lambda _: "")
     lab, share = mock.MagicMock(), Share()
-    lab.watcher = watcher = Watcher(mock.MagicMock(), None)
+    lab.watcher = watcher = Watcher(mock.MagicMock(skipped=0.0, poll_interval=0.0), None)
     journey_copies.lead(lab, share)
     if was_bypassed:
         asyncio.run(watcher.between_steps())

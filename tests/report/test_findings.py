@@ -301,6 +301,6 @@ def test_a_warning_fails_only_a_strict_run(fail_on, code, new):
     found = replace(found, expected=(), run=replace(found.run, verdicts=()))
     assert found.exit_code == code
     assert ("<failure" in junit_xml(found)) == bool(code)
-    assert ("app.py:5" in found.text()) == bool(code)
+    assert found.text().count("app.py:5 book  first   EXISTS") == 1  # nothing is worse, so it is explained
     assert found.text().count(RACE.title) == 1
     assert json.loads(sarif_json(found, Path()))["runs"][0]["results"][0]["level"] == "warning"
