@@ -122,7 +122,7 @@ class JourneyLab(RequestLab):
 
     @functools.cached_property
     def waits(self) -> Waits:
-        """Those that its clock can skip."""
+        """The waits that this copy's clock can skip."""
         return Waits(self.stage.clock)
 
     # -- the journey --------------------------------------------------------------------------------------

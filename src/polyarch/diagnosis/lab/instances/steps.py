@@ -98,7 +98,7 @@ class Send(Step[Outcome]):
 
 @dataclass(frozen=True)
 class Fetch(Step[Response]):
-    """Ask an instance for a file that a page names.  The status is 0 if there is no answer."""
+    """Ask an instance for a file that a page names.  Without an answer, the status is 0."""
 
     page: Outcome
     target: str

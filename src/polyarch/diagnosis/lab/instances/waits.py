@@ -19,7 +19,7 @@ _SLOW_JOB, _MOST_HASTENED = 20.0, 200.0
 
 
 class Waits:
-    """Those on one copy of a system."""
+    """The waits on one copy of a system."""
 
     def __init__(self, clock: Clock) -> None:
         self.clock, self.visitor, self.subject = clock, clock.visitor, clock.subject
@@ -68,7 +68,7 @@ class Waits:
         return until() or self._awaits_a_stand_in()
 
     def _awaits_a_stand_in(self) -> bool:
-        """It answers in real time, which a leap would turn into a timeout."""
+        """A stand-in answers in real time, so a leap would turn its call into a timeout."""
         open_calls = (timed for timed in self.visitor.calls("") if not (timed.answered or timed.struck))
         return any(timed.call.callee not in self.subject.parts for timed in open_calls)
 

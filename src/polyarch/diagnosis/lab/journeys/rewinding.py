@@ -311,7 +311,7 @@ class Rewound:
     # -- sending ------------------------------------------------------------------------------------------
 
     async def answer(self, shown: Shown) -> Response:
-        """Send a step with the present tokens.  The status is 0 if there is no answer."""
+        """Send a step with the present tokens.  Without an answer, the status is 0."""
         if shown.is_unsafe or not shown.response.status:
             return Response(0)
         try:

@@ -48,7 +48,7 @@ class Conversation:
         self._unsent.put_nowait(None)
 
     async def reply(self) -> Response:
-        """Its body is empty if none comes.  A queue of further messages shortens the wait."""
+        """The next message, or an empty response.  A queue of unsent messages shortens the wait."""
         await asyncio.wait([self._reply], timeout=streams.REPLY / (1 + self._unsent.qsize()))
         return Response(101, self._reply.result() if self._reply.done() else b"", EVENTS)
 

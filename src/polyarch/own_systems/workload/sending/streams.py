@@ -91,7 +91,7 @@ async def receive(socket: Socket) -> bytes:
 
 
 async def send(socket: Socket, message: Request) -> None:
-    """As text or as bytes, according to its content type."""
+    """Send a message as text or as bytes, according to its content type."""
     await _send(socket, message.body, is_binary=_is_binary(message))
 
 
