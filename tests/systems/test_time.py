@@ -1,8 +1,12 @@
 """``break`` lets time pass."""
 
+import shutil
+from pathlib import Path
+
 import pytest
 from msgspec.structs import replace
 
+import polyarch as pa
 from passing_time import ORDER, PAYMENT, SCENES, broken, causes
 from polyarch.diagnosis.checks.repairs import is_gone
 from polyarch.diagnosis.findings.record import Finding
@@ -38,6 +42,15 @@ def test_the_work_of_a_poller_belongs_to_the_request_that_fed_it(tmp_path, monke
     assert errors == ([] if sound else [("twice", PAYMENT)]), found.text()
     assert [write.request for write in found.calls.tested] == [ORDER, PAYMENT]
     assert found.exit_code == (0 if sound else 1), found.text()
+
+
+@pytest.mark.further
+def test_the_rows_of_a_timer_that_never_rests_belong_to_no_request(tmp_path):
+    folder = shutil.copytree(Path(__file__).with_name("projects") / "effects", tmp_path / "effects")
+    ask = ["POST /sqlite/{unique}", "POST /voucher/{unique}"]
+    found = pa.break_(folder, on="local", ask=ask, fault_kinds="race", workers=1)
+    assert sorted(table for table, writes in found.reached.tables.items() if writes) == ["points", "vouchers"]
+    assert [found.verdict(request, "race") for request in ask] == ["ok", "found"], found.text()
 
 
 @pytest.mark.further

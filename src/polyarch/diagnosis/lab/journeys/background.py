@@ -68,13 +68,13 @@ class Background:
         """Move their work from the requests to the background."""
         context = self.visitor.context
         places = timers_in([(request.service, request.seen) for request in self.shown], context.idle)
-        places -= {place_of(change) for change in context.background}  # those are known, and never rest
         if not places:
             return
+        restless = {place_of(change) for change in context.background}
         work: list[Change] = []
         with_a_job: dict[str, Shown] = {}
         for request in self.shown:
-            waiting = {place_of(change) for change in net(work) if change.before is None}
+            waiting = {place_of(change) for change in net(work) if change.before is None} - restless
             if self._pause_of(waiting) and request.works and not request.is_read:
                 with_a_job.setdefault(request.name, request)
             seen = request.seen
@@ -87,7 +87,7 @@ class Background:
         self.visitor.context = replace(context, background=(*context.background, *apart))
         if with_a_job:
             with contextlib.suppress(Unreadable):
-                await self._let_jobs_end(x, [*with_a_job.values()], self._pause_of(places))
+                await self._let_jobs_end(x, [*with_a_job.values()], self._pause_of(places - restless))
 
     def _pause_of(self, places: Collection[Place]) -> float:
         """The seconds within which a poller finds a job in these places, or 0 if they have no poller."""
