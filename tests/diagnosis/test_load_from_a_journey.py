@@ -8,7 +8,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from polyarch.core import Done
-from polyarch.diagnosis.lab.load.from_a_journey import adopt_the_journey, with_unique
+from polyarch.diagnosis.lab.load.from_a_journey import adopt_the_journey, rehearse, with_unique
 from polyarch.own_systems.workload.job import Requests
 
 STEPS = [
@@ -68,3 +68,45 @@ def test_each_kind_of_step_becomes_the_shortest_visit_that_works():
 )
 def test_chosen_texts_are_new_in_each_visit(recorded, repeated):
     assert with_unique(recorded) == repeated
+
+
+class Tasks:
+    """Its answers name a new task each time, or always the first of the list."""
+
+    def __init__(self, names_the_new_one, shows_the_latest=False):
+        self.history, self.scripts, self.created, self.latest = [], [], 0, ""
+        self.names_the_new_one, self.shows_the_latest = names_the_new_one, shows_the_latest
+
+    async def visit(self, x, script, user=""):
+        made, self.user = [], None if script.new_user else user
+        for step in script.steps:
+            if step.request.target == "/tasks" and step.request.method == "POST":
+                self.created += 1
+                self.latest = f"name-{self.created:04}"
+            answer = {"status": 200, "body": self.latest if self.shows_the_latest else ""}
+            arguments = "", step.request.target, {}, "", {"unique": self.latest}
+            made.append(Done(0, step.request.target, arguments, 0, 0, 0, "ok", answer, "", ""))
+        return made
+
+    async def end_session(self, user):
+        assert user == self.user
+        return dict.fromkeys(["task", "own"], str(self.created if self.names_the_new_one else 1))
+
+
+def rehearsed(steps, tasks):
+    x = SimpleNamespace(client=AsyncMock(end_session=tasks.end_session))
+    return asyncio.run(rehearse(x, tasks, Requests().journey_of(steps, Path()), at_once=False))
+
+
+@pytest.mark.parametrize("is_own", [True, False])
+def test_a_write_without_a_text_meets_the_row_of_its_own_visit_or_is_left_out(is_own):
+    steps = [{"ask": "POST /tasks title=Tea", "capture": {"task": "json:id"}}, "POST /tasks/{task}/finish"]
+    found = rehearsed(steps, Tasks(names_the_new_one=is_own))
+    assert [list(visit.steps) for visit in found.visits] == ([[0], [0, 1]] if is_own else [[0]])
+    assert found.left_out == ("" if is_own else "POST /tasks/*/finish")
+
+
+@pytest.mark.parametrize("is_own", [True, False])
+def test_a_page_that_each_visit_overwrites_is_no_read_back(is_own):
+    (visit,) = rehearsed(["POST /tasks title=Tea"], Tasks(is_own, shows_the_latest=True)).visits
+    assert (bool(visit.own_page), visit.overwrites) == (is_own, not is_own)

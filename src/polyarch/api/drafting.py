@@ -248,13 +248,19 @@ class _Drafter:
                 return await rehearse(x, Scripted(trial), script, at_once=False)
 
             trial.phase("finding what a load can repeat")
-            worked, visits = trial.perform(find)
+            worked, visits, left_out = trial.perform(find)
+        if left_out:
+            self.drafted.notes.append(f"No visit repeats {left_out}")
         chains = []
         for visit in visits:
             *earlier, last = (dict(steps[at]) for at in visit.steps)
-            if visit.is_unique:
-                method, target, rest = last["ask"].split(maxsplit=2)
-                last["ask"] = f"{method} {target} {with_unique(rest)}"
+            for step in (*earlier, last) if visit.is_unique else ():
+                method, target, *rest = step["ask"].split(maxsplit=2)
+                step["ask"] = " ".join([method, target, *map(with_unique, rest)])
+            if visit.overwrites:
+                name = writer.links.privacy.mask(" ".join(last["ask"].split()[:2]))
+                advice = "To create new ones, add {unique} to the field that identifies it"
+                self.drafted.notes.append(f"Each visit of {name} changes the same record. {advice}")
             if visit.read_back is not None:
                 last["read_back"] = steps[visit.read_back]["ask"]
             if visit.own_page:

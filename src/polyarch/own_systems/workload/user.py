@@ -285,6 +285,11 @@ class User(Node, Asking):
                 return response.body.decode(errors="replace")
         raise failure_from_wire(f"http-{response.status}", f"{method} {target}", True)
 
+    @rpc
+    async def end_session(self, user: str) -> dict[str, str]:
+        """Forget a user.  Returns the values that they have captured."""
+        return self.sessions.pop(user, Session()).values
+
     @rpc(timeout=_READING)
     async def may_have_lost(self) -> bool:
         """Whether all writes should be read back, because a new one or one of a sample is missing."""

@@ -33,6 +33,8 @@ _EARLIER = 3
 """Steps that a visit may take from before its last, such as a form and a basket."""
 _TOGETHER = 3
 """Users who try a visit."""
+_REHEARSING = "rehearsal"
+"""The user whose captured values are compared."""
 _LISTED, _LISTING = 110, 15.0
 """The writes that a page must show to count as a complete list (pages often hold 100), and their seconds."""
 _NAMED = 4
@@ -52,10 +54,12 @@ class Repeatable(NamedTuple):
 
     steps: Sequence[int]
     is_unique: bool
-    """Whether the texts of its last step get ``{unique}``."""
+    """Whether its texts get ``{unique}``."""
     read_back: int | None = None
     own_page: tuple[str, str] | None = None
     """A read-back that the journey lacks: its target, and the place of ``{own}`` in the write's answer."""
+    overwrites: bool = False
+    """Whether each visit was seen to replace the text of the one before."""
 
 
 class Rehearsed(NamedTuple):
@@ -64,6 +68,8 @@ class Rehearsed(NamedTuple):
     worked: list[int]
     """The steps that have succeeded when they were played once."""
     visits: list[Repeatable]
+    left_out: str
+    """The kinds of step that no visit repeats, as a remark lists them."""
 
 
 def with_unique(request: str) -> str:
@@ -93,7 +99,15 @@ async def rehearse(x: Experimenter, users: Scripted, journey: Script, *, at_once
         if visit := await _repeatable(x, users, steps, [place for place in places if place <= at], at_once):
             visits[kind] = await _with_a_read_back(x, users, steps, visit)
     del users.history[kept:]
-    return Rehearsed(worked, [*visits.values()])
+    return Rehearsed(worked, [*visits.values()], _left_out(journey.steps, [*visits.values()]))
+
+
+def _left_out(steps: Sequence[Step], visits: Sequence[Repeatable]) -> str:
+    repeated = {_kind_of(steps[at]) for visit in visits for at in visit.steps}
+    kinds = dict.fromkeys(_kind_of(step) for step in steps if _is_a_candidate(step))
+    left = [redacted(kind) for kind in kinds if kind not in repeated]
+    more = f" and {len(left) - _NAMED} more" if left[_NAMED:] else ""
+    return ", ".join(left[:_NAMED]) + more
 
 
 async def adopt_the_journey(x: Experimenter, subject: Subject, users: Scripted, journey: Script) -> list[str]:
@@ -108,11 +122,7 @@ async def adopt_the_journey(x: Experimenter, subject: Subject, users: Scripted, 
         job.setup = replace(job.setup, steps=(*job.setup.steps, *login))
     users.scripts = [_script_of(visit, steps) for visit in rehearsed.visits]
     job.adopt(users.scripts)
-    repeated = {_kind_of(steps[at]) for visit in rehearsed.visits for at in visit.steps}
-    left = [*dict.fromkeys(_kind_of(step) for step in journey.steps if _is_a_candidate(step))]
-    left = [redacted(kind) for kind in left if kind not in repeated]
-    more = f" and {len(left) - _NAMED} more" if left[_NAMED:] else ""
-    return [f"the load of the outages does not repeat {', '.join(left[:_NAMED])}{more}"] if left else []
+    return [f"the load of the outages does not repeat {rehearsed.left_out}"] if rehearsed.left_out else []
 
 
 def _places_for_a_load(steps: Sequence[Step]) -> list[int]:
@@ -130,20 +140,50 @@ async def _repeatable(
     x: Experimenter, users: Scripted, steps: Sequence[Step], places: Sequence[int], at_once: bool
 ) -> Repeatable | None:
     """The shortest visit that ends at the last of these places."""
-    last = steps[places[-1]]
+    own_rows = _rows_made_for([steps[at] for at in places[-_EARLIER - 1 :]])
     for length in range(1, min(len(places), _EARLIER + 1) + 1):
-        if _names_an_account(steps[places[-length]]):
+        chain = [steps[at] for at in places[-length:]]
+        if _names_an_account(chain[0]):
             break
-        for is_unique in (True, False) if _with_unique_texts(last) != last else (False,):
+        if own_rows - {name for step in chain for name in step.capture}:
+            continue
+        for is_unique in (True, False) if any(map(_has_chosen_texts, chain)) else (False,):
             visit = Repeatable(places[-length:], is_unique)
             script = _script_of(visit, steps)
             if at_once:
                 made = [await task for task in [x.spawn(users.visit(x, script)) for _ in range(_TOGETHER)]]
             else:
                 made = [await users.visit(x, script) for _ in range(_TOGETHER)]
-            if all(is_confirmed(done) for own in made for done in own):
+            works = all(is_confirmed(done) for own in made for done in own)
+            if works and (not own_rows or await _captures_anew(x, users, script, own_rows)):
                 return visit
     return None
+
+
+def _rows_made_for(chain: Sequence[Step]) -> set[str]:
+    """The captures by which the last step names a row that these steps have just made.  A write that brings
+    no text of its own, such as one that finishes a task, must not meet the same row in each visit."""
+    *earlier, last = chain
+    if last.request.method == "GET" or _has_chosen_texts(last):
+        return set()
+    path, names = last.request.target.partition("?")[0], set[str]()
+    follows_a_write = False
+    for step in earlier:
+        is_a_write = step.request.method != "GET" and not _names_an_account(step)
+        if is_a_write or follows_a_write:
+            names |= {name for name in step.capture if f"{{{name}}}" in path}
+        follows_a_write = is_a_write
+    return names
+
+
+async def _captures_anew(x: Experimenter, users: Scripted, visit: Script, names: set[str]) -> bool:
+    """Whether visits get different values.  One that is taken from its place in a list stays the same."""
+    values = []
+    for _ in range(2):
+        await users.visit(x, replace(visit, new_user=False), _REHEARSING)
+        captured = await x.client.end_session(_REHEARSING)
+        values.append({name: captured.get(name) for name in names})
+    return values[0] != values[1]
 
 
 async def _with_a_read_back(
@@ -160,8 +200,12 @@ async def _with_a_read_back(
         return visit._replace(read_back=at) if all(map(is_confirmed, made)) else visit
     path = steps[last].request.target.partition("?")[0].rstrip("/")
     for page in (f"{path}/{{own}}", "json:id"), ("/{own}", _REDIRECT):
-        if await _shows_only_its_write(x, users, _script_of(visit._replace(own_page=page), steps)):
+        with_the_page = _script_of(visit._replace(own_page=page), steps)
+        if not await _shows_only_its_write(x, users, with_the_page):
+            continue
+        if await _captures_anew(x, users, with_the_page, {"own"}):
             return visit._replace(own_page=page)
+        return visit._replace(overwrites=True)
     if visit.is_unique and last + 1 in reads and await _lists_all(x, users, script, steps[last + 1]):
         return visit._replace(read_back=last + 1)
     return visit
@@ -200,9 +244,7 @@ async def _lists_all(x: Experimenter, users: Scripted, visit: Script, page: Step
 
 
 def _script_of(visit: Repeatable, steps: Sequence[Step]) -> Script:
-    *earlier, last = (steps[at] for at in visit.steps)
-    if visit.is_unique:
-        last = _with_unique_texts(last)
+    *earlier, last = (_with_unique_texts(steps[at]) if visit.is_unique else steps[at] for at in visit.steps)
     if visit.read_back is not None:
         last = replace(last, read_back=steps[visit.read_back].request)
     if visit.own_page:
@@ -214,6 +256,10 @@ def _script_of(visit: Repeatable, steps: Sequence[Step]) -> Script:
 
 def _credentials_of(step: Step) -> dict[str, str]:
     return {name: value for name, value in step.request.headers.items() if name == "authorization"}
+
+
+def _has_chosen_texts(step: Step) -> bool:
+    return _with_unique_texts(step) != step
 
 
 def _with_unique_texts(step: Step) -> Step:
