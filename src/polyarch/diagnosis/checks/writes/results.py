@@ -35,7 +35,7 @@ from polyarch.diagnosis.lab.journey_lab import JourneyLab
 from polyarch.diagnosis.lab.journeys.locating import Traced
 from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.journeys.watching import MOST
-from polyarch.diagnosis.lab.runner.learning import Request
+from polyarch.diagnosis.lab.runner.learning import Request, is_a_graphql_query
 from polyarch.diagnosis.lab.stores import counted
 from polyarch.diagnosis.lab.time_limit import TOO_LATE
 from polyarch.diagnosis.oracle.aims import RACE
@@ -214,6 +214,7 @@ class Results:
             step.script for step in steps if route_of(step.name) in routes or step.name in self.ignored
         ]
         idle = [step for step in steps if step.script not in writing and self.scope.takes(step)]
+        idle = [step for step in idle if not is_a_graphql_query(step.sent.body.decode(errors="replace"))]
         working = {step.name for step in idle if step.seen.answers[0].accepted}
         for name in dict.fromkeys(step.name for step in idle):
             why = "it changes nothing that can be read" if name in working else "it never succeeds"

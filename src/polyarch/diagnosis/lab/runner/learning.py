@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import itertools
+import re
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 
@@ -32,6 +33,8 @@ IDLE, _DRAINING = 2.2, 60.0
 _BRIEF, _WORKERS, _QUEUED = 0.5, 2.2, 6.0
 """Seconds of silence that end a request whose work may be incomplete: as a rule, if it may go on after the
 answer, and while a queue has grown."""
+_GRAPHQL_QUERY = re.compile(r'(?!.*mutation\b).*?"query"\s*:\s*"(\s|\\n)*(query\b|\{)', re.DOTALL)
+"""A body in JSON with a document that has no mutation."""
 
 
 class Request:
@@ -113,11 +116,18 @@ def name_of(request: Template) -> str:
     return f"{request.method} {request.target}".strip()
 
 
+def is_a_graphql_query(body: str) -> bool:
+    """Whether a request only reads, whatever its method."""
+    return bool(_GRAPHQL_QUERY.match(body))
+
+
 def names_a_write(script: Script) -> bool:
-    """Whether a visit has more than GET requests."""
-    return any(
-        step.request.method in ("POST", "PUT", "PATCH", "DELETE") or step.read_back for step in script.steps
-    )
+    """Whether a visit has more than GET requests and GraphQL queries."""
+    for step in script.steps:
+        may_change = step.request.method in ("POST", "PUT", "PATCH", "DELETE")
+        if step.read_back or (may_change and not is_a_graphql_query(step.request.body)):
+            return True
+    return False
 
 
 class Learner:
