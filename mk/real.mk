@@ -4,7 +4,7 @@
 #   MOVES=replicas       the architectures of the second table; MOVES= leaves that out
 #   PAIRS=kinto-25.0.0   the pairs of releases of the third table, each named after its newer release; PAIRS= leaves it out
 #   PLANS=kinto          the applications of the fourth table, for polyarch choose; PLANS= leaves it out
-#   KEEP=FOLDER          where the drafted projects, their answers and their records are kept (out/real)
+#   KEEP=FOLDER          where the drafted projects, their answers, their records and released.json are kept (out/real)
 #
 # tests/real/reproduce.py, reproduce_moves.py and reproduce_releases.py show the known findings without Polyarch.
 #

@@ -6,6 +6,7 @@ is missed.  A kind of write is *tested* if it met a fault and a race, and *decid
 Both ways are measured against the kinds that ``--tests`` showed, so what the file lacks is untested."""
 
 import argparse
+import json
 import os
 import re
 import shlex
@@ -23,9 +24,16 @@ from rich.table import Table
 from users import PASSWORD
 
 from polyarch.diagnosis.findings.record import OF_WRITES, Diagnosis
+from polyarch.experiment.workers.pool import cores
 from polyarch.report.own_system.findings import by_cause
 
 NAMES = sorted(folder.name for folder in (HERE / "projects").iterdir())
+TITLES = {
+    "wordpress": "WordPress",
+    "ihatemoney": "I Hate Money",
+    "parse": "Parse Server",
+    "helpdesk": "django-helpdesk",
+}
 
 
 def polyarch(folder, log, *arguments):
@@ -75,7 +83,8 @@ def broken(name, folder, way, *arguments):
     missed = {(case.kind, case.harm) for case in cases if case.harm} - found
     for kind, harm in sorted(missed):
         print(f"  missed ({kind}): {harm}")
-    print(f"  errors ({way}): {errors_by_label(record, cases)}")
+    errors = (f"{some} of {whole} {label}" for label, (some, whole) in errors_by_label(record, cases).items())
+    print(f"  errors ({way}): {', '.join(errors)}")
     shown = record_in(folder, "tests") or record
     wanted = Counter(kind_of(one) for one in shown.calls.tested)
     untested = wanted - Counter(kind_of(one) for one in writes if one.faults and one.races)
@@ -92,13 +101,36 @@ def broken(name, folder, way, *arguments):
 
 
 def errors_by_label(record, cases):
-    """Findings with one cause count once, as in the answer.  A risk fails no run."""
+    """The errors and all findings of each label.  Those with one cause count once, as in the answer."""
     severities = {"harmful": [], "harmless": [], "unlabelled": []}
     for group in (group for group in by_cause(record) if group[0].is_about_a_write):
         harms = [case.harm for case in cases if any(map(case.matches, group))]
         label = "harmful" if any(harms) else "harmless"
         severities[label if harms else "unlabelled"].append(group[0].severity)
-    return ", ".join(f"{own.count('error')} of {len(own)} {label}" for label, own in severities.items())
+    return {label: [own.count("error"), len(own)] for label, own in severities.items()}
+
+
+def figures(name, folder):
+    """An application's row in the manual, from its run with ``--tests``."""
+    record = record_in(folder, "tests")
+    errors, writes = errors_by_label(record, KNOWN.get(name, ())), record.calls.tested
+    return {
+        "application": TITLES.get(name, name.title()),
+        "kinds of write": len(writes),
+        "tested": sum(bool(one.faults and one.races) for one in writes),
+        "harmful findings that are errors": errors["harmful"],
+        "harmless findings that are errors": errors["harmless"],
+        "errors without a label": errors["unlabelled"][0],
+        "seconds": round(record.calls.seconds),
+    }
+
+
+def write_figures(names, keep, file):
+    note = "Each row is one run with `--tests`, and its seconds begin at the end of the journey."
+    rows = [figures(name, keep / name) for name in names if name in NAMES and record_in(keep / name, "tests")]
+    file.write_text(
+        json.dumps({"environment": {"cores": cores()}, "note": note, "rows": rows}, indent=2) + "\n"
+    )
 
 
 def record_in(folder, way):
@@ -131,6 +163,7 @@ def main():
             table.add_row(choice, *row)
             failed += [] if is_good else [f"{choice} ({row[0]})"]
     Console(markup=False, width=shutil.get_terminal_size((130, 24)).columns).print(table)
+    write_figures(given.applications, given.keep, given.keep / "released.json")
     print(f"The drafts, answers and records are in {given.keep}.")
     return f"These fall short: {', '.join(failed)}" if failed else 0
 
