@@ -46,8 +46,9 @@ _COMPILING, _READS_TO_COMPILE = 240.0, 3
 """Seconds for which a JVM may compile, and how often a round then sends each read."""
 _FURTHER = 3.0
 """Quick rounds go on for so many seconds, so that one run of a compiler or a collector weighs little."""
-_UNPAUSED = 3.0
-"""Seconds for which the reads are sent as on a busy server."""
+_LEAD_IN, _UNPAUSED = 5.0, 3.0
+"""Seconds for which the reads are sent as on a busy server, before and while they are measured.  After an
+idle time, a quick request costs up to half as much again during the first seconds of a load."""
 _OF_THE_REST = 0.7
 """The share of the time until a deadline that the warm-up may take."""
 _READING, _MOST_READS = 0.5, 20
@@ -179,17 +180,9 @@ class _Rounds:
         clients also send the reads at once.  Returns the share of the cost that this saves, by service."""
         await self.play_up_to(x, reads[-1])
         reads = [step for step in reads[-_SAMPLES:] if not self.is_late and await self.send(step) is not None]
-        answers, end = list[bool](), x.now + _UNPAUSED
-
-        async def client() -> None:
-            while reads and x.now < end and not self.is_late:
-                for step in reads:
-                    answers.append(await self._succeeds(step))
-
+        await self._keep_busy(x, reads, min(_LEAD_IN, (self.deadline - time.monotonic()) / 2))
         before = await self._counters()
-        for task in [x.spawn(client()) for _ in range(_CLIENTS)]:
-            await task
-        await x.sleep(_ENDING)
+        answers = await self._keep_busy(x, reads, _UNPAUSED)
         if not answers or not all(answers):
             return {}
         shares = {}
@@ -197,6 +190,20 @@ class _Rounds:
             paused = statistics.fmean(costs[route_of(step.name)].mean(service) for step in reads)
             shares[service] = 1 - seconds / len(answers) / paused if paused else 0.0
         return shares
+
+    async def _keep_busy(self, x: Experimenter, reads: Sequence[Shown], seconds: float) -> list[bool]:
+        """Let several clients send these reads.  Returns for each request whether it has succeeded."""
+        answers, end = list[bool](), x.now + seconds
+
+        async def client() -> None:
+            while reads and x.now < end and not self.is_late:
+                for step in reads:
+                    answers.append(await self._succeeds(step))
+
+        for task in [x.spawn(client()) for _ in range(_CLIENTS)]:
+            await task
+        await x.sleep(_ENDING)
+        return answers
 
     async def _succeeds(self, step: Shown) -> bool:
         """Unlike ``send``, it does not search the answer, which would leave the server idle meanwhile."""
