@@ -66,7 +66,7 @@ LARGE = [
     Use("transparency kv", "transparency('kv')"),
     Use("check multi_paxos kv", "check('multi_paxos', 'kv')"),
     Use("verify 200000.jsonl", "verify('200000.jsonl')"),
-    Use("view run.recording --no-browser", preparation="run chord lookup --nodes 300 --record run.recording"),
+    Use("view 300.recording --no-browser", preparation="run chord lookup --nodes 300 --record 300.recording"),
     Use("export microservices", "export('microservices')"),
     Use("calibrate three_tier", "calibrate('three_tier')"),
     Use("init shop -o draft.yaml", example="shop"),
