@@ -24,6 +24,24 @@ def test_a_deferred_transaction_is_raced_and_a_second_commit_fails(project):
     assert not found.calls.gaps
 
 
+@pytest.mark.parametrize("journal", ["wal", "delete"])
+def test_a_deferred_transaction_that_meets_the_write_lock_is_not_cleared(project, monkeypatch, journal):
+    monkeypatch.setenv("JOURNAL", journal)
+    found = pa.break_(project, on="local", tests=f"python3 {project}/use.py careful")
+    (finding,) = found.findings
+    assert (finding.kind, finding.severity) == ("race", "warning")
+    assert "POST /careful gets 500" in finding.evidence
+    assert "BEGIN IMMEDIATE" in finding.advice
+    assert not found.calls.gaps
+
+
+def test_an_immediate_transaction_is_cleared(project, monkeypatch):
+    monkeypatch.setenv("BEGIN", "BEGIN IMMEDIATE")
+    found = pa.break_(project, on="local", tests=f"python3 {project}/use.py careful")
+    assert not found.findings
+    assert not found.calls.gaps
+
+
 def test_a_program_that_cannot_be_held_is_neither_blamed_nor_cleared(project, monkeypatch):
     monkeypatch.setenv("JOURNAL", "delete")
     monkeypatch.setenv("TIMEOUT", "0")

@@ -173,6 +173,8 @@ class Observation(Record, frozen=True, kw_only=True, omit_defaults=True):
     """In a race: whether the second request had no answer yet when the first was released."""
     has_collided: bool = False
     """Whether a race has failed because its program does not wait for the lock of SQLite."""
+    was_held_early: bool = False
+    """Whether it was held before its transaction, because that cannot wait for the lock after a read."""
 
     @property
     def is_valid(self) -> bool:

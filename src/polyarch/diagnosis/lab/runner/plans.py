@@ -45,6 +45,8 @@ class Plan(NamedTuple):
     """The request to whose state the stores are put back, if not the first that is sent."""
     head_start: float = 0.0
     """In a race whose first request cannot be held: the seconds by which the second follows it."""
+    meets_the_lock: bool = False
+    """In a race: whether the first request finds SQLite's write lock taken, although it cannot wait there."""
     hold: float = 0.0
     """In a race: the seconds for which the second request is awaited at least."""
     is_overtaken: bool = False

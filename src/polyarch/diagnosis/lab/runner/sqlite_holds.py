@@ -1,9 +1,9 @@
 """Finds where a request can wait before a transaction of SQLite, and says what was not tested.
 
 The write lock is the exact place.  SQLite does not wait there without a busy timeout, or in a deferred
-transaction that has read something; the read lock with which the transaction begins is then as good.  If a
-program can do nothing else while it waits, both requests set off together.  That may show a race, but cannot
-rule one out.
+transaction that has read something; the read lock with which the transaction begins is then as good for the
+data, and a further plan shows what becomes of a request that meets the lock.  If a program can do nothing
+else while it waits, both requests set off together.  That may show a race, but cannot rule one out.
 """
 
 from __future__ import annotations
@@ -43,6 +43,9 @@ class SqliteHolds:
         call, way = plan.aims[0]
         if (call.callee, way) != (SQLITE, RACE):
             return self.runner.perform(plan, patience, sequel)
+        if plan.meets_the_lock:
+            self._excuse(call)
+            return self._perform(plan, Holding("write-lock"), patience, sequel)
         pair, alone = plan._replace(aims=()), plan._replace(sent=plan.sent[:1], head_start=0.0)
         missed = Observation(aims=plan.aims, hit=False)
         if alone not in self._controlled:
@@ -59,7 +62,7 @@ class SqliteHolds:
                     return replace(missed, caveat=_COLLIDED)
                 has_waited = holding.resumed or holding.at == "read-lock"  # it may see no need to write
                 if not seen.hit or (has_waited and holding.was_overtaken):
-                    return seen
+                    return replace(seen, was_held_early=holding.at == "read-lock")
                 why = _BLOCKED if has_waited else _IMPATIENT
                 if not has_waited:
                     self._excuse(call)

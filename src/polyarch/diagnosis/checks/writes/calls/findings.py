@@ -467,6 +467,15 @@ def race_finding(pair: Pair, seen: Observation, found: Overlap, repeat: Repeat) 
     )
 
 
+def about_the_lock(finding: Finding) -> Finding:
+    """With the remedy for a request that has met SQLite's write lock."""
+    advice = (
+        "SQLite does not wait for its write lock in a transaction that has already read something. "
+        "Start the transaction with BEGIN IMMEDIATE; in Django, set transaction_mode to IMMEDIATE."
+    )
+    return replace(finding, advice=advice)
+
+
 def race_damage(seen: Observation, found: Overlap) -> tuple[str, ...]:
     """All that is wrong after an overlap."""
     if found.errors:

@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from polyarch.diagnosis.checks.writes.calls.aftermath import aftermath, steps_after
 from polyarch.diagnosis.checks.writes.calls.findings import (
+    about_the_lock,
     race_damage,
     race_finding,
     race_premise,
@@ -117,6 +118,8 @@ def overlap(notes: Notes, pair: Pair, points: Sequence[Call]) -> Steps[None]:
         if seen.was_locked_out and notes.scope.quick:
             plans = [other for other in plans if not _is_behind_the_same_lock(plan, other)]
         yield from _judge(notes, pair, plan, orders, seen)
+        if seen.was_held_early and seen.is_valid and seen.is_double_click and not is_caught(notes, pair):
+            plans.append(plan._replace(meets_the_lock=True))
 
 
 def _is_behind_the_same_lock(blocking: Plan, other: Plan) -> bool:
@@ -254,7 +257,8 @@ def _confirm(
         if again.errors and has_recovered and not after.sentence:  # the data is that of a serial order
             is_harmless = _is_only_refused(orders, seen) or (yield from _works_when_retried(pair, plan))
             after = after._replace(severity="warning" if is_harmless else "error")
-        return after.applied(race_finding(pair, seen, again, scope.repeat))
+        finding = race_finding(pair, seen, again, scope.repeat)
+        return after.applied(about_the_lock(finding) if plan.meets_the_lock else finding)
 
     gaps = undecided(notes, pair, "a wrong result did not repeat", [item.ignore for item in first.wrong])
     patience = _patience(plan, orders, QUIET if notes.is_prompt else _PATIENT)
