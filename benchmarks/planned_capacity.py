@@ -6,7 +6,7 @@ its cores, so the prediction is for the cores that they leave.  The exit code is
 application is above 25 %.
 
 By default there is one application each in Python, Node.js, PHP and Java.  The last is ``library/``, which
-was written for this.  It needs what ``make real`` installs, Java 17, Maven, and an idle machine."""
+was written for this.  It needs what ``make real`` installs, Java 25, Maven, and an idle machine."""
 
 from __future__ import annotations
 

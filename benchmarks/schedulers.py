@@ -16,8 +16,8 @@ PROJECT = Path(__file__).parents[1] / "tests/systems/projects/schedulers"
 SCHEDULERS = {
     "apscheduler": ("python:3-slim", "python with_apscheduler.py"),
     "celery": ("python:3-slim", "celery --app with_celery worker --beat --concurrency 1 --without-mingle"),
-    "node-cron": ("node:20", "node with_node_cron.js"),
-    "spring": ("eclipse-temurin:17", "java -cp '{libraries}/jars:{libraries}/jars/*' WithSpring"),
+    "node-cron": ("node:26", "node with_node_cron.js"),
+    "spring": ("eclipse-temurin:25", "java -cp '{libraries}/jars:{libraries}/jars/*' WithSpring"),
 }
 
 

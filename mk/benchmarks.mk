@@ -40,7 +40,7 @@ bench-jobs: install ## Correct and faulty applications on Celery, RQ, BullMQ and
 	mkdir -p out/benchmarks
 	PATH="$(abspath $(JOBS))/bin:$$PATH:/usr/sbin" $(BIN)/python benchmarks/job_libraries.py --node-modules $(JOBS)/node_modules --json out/benchmarks/jobs.json
 
-# Needs Redis, Node.js, Java 17 and Maven.
+# Needs Redis, Node.js, Java 25 and Maven.
 TIMERS := $(abspath $(VENV))/timers
 SCHEDULERS := tests/systems/projects/schedulers
 bench-timers: install ## A nightly job and its twin in APScheduler, Celery beat, node-cron and Spring

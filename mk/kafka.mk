@@ -1,5 +1,5 @@
 # make kafka-test: Apache's broker with real clients, and a shop in Java and in Go with four bugs.
-# It needs Java 17, Maven and Go, and gets Kafka from Maven Central.  make kafka-quick needs no Spring Boot.
+# It needs Java 25, Maven and Go, and gets Kafka from Maven Central.  make kafka-quick needs no Spring Boot.
 BUILT := .venv-kafka
 MAVEN := mvn --batch-mode --quiet
 ON_KAFKA := KAFKA_HOME="$(CURDIR)/$(BUILT)/kafka" $(BIN)/python -m pytest -m kafka --durations 20 $(UNLIMITED)
@@ -14,20 +14,20 @@ kafka-quick: $(INSTALLED_DEV) $(addprefix $(BUILT)/,kafka/.installed shop)
 	$(ON_KAFKA) tests/kafka/test_kafka_shops.py::test_one_call_shows_a_commit_without_its_event
 
 $(BUILT)/kafka/.installed: tests/kafka/broker/pom.xml
-	$(call needs,mvn,Java 17 and Maven)
+	$(call needs,mvn,Java 25 and Maven)
 	rm -rf $(@D)
-	$(MAVEN) --file $< org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies \
+	$(MAVEN) --file $< org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies \
 		-DoutputDirectory="$(CURDIR)/$(@D)/libs"
 	@touch $@
 
 $(BUILT)/shop: $(wildcard tests/kafka/shop/go/*.go tests/kafka/shop/go/go.*)
 $(BUILT)/client: $(wildcard tests/kafka/clients/*.go tests/kafka/clients/go.*)
 $(BUILT)/shop $(BUILT)/client:
-	$(call needs,go,Go 1.25 or newer)
+	$(call needs,go,Go 1.27 or newer)
 	CGO_ENABLED=0 go build -C $(dir $(firstword $^)) -trimpath -o "$(CURDIR)/$@" .
 
 $(BUILT)/shop.jar: $(shell find tests/kafka/shop/java -type f 2>/dev/null)
-	$(call needs,mvn,Java 17 and Maven)
+	$(call needs,mvn,Java 25 and Maven)
 	rm -rf $(BUILT)/java && mkdir -p $(BUILT) && cp -r tests/kafka/shop/java $(BUILT)/java
 	$(MAVEN) --file $(BUILT)/java/pom.xml -Dmaven.test.skip package
 	cp $(BUILT)/java/target/shop.jar $@

@@ -1,6 +1,6 @@
 services:
   web:
-    image: eclipse-temurin:17-jre
+    image: eclipse-temurin:25-jre
     working_dir: /srv/app
     volumes: [".:/srv/app"]
     command: java -Xmx512m -jar library.jar

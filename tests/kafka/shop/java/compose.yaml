@@ -1,6 +1,6 @@
 services:
   web:
-    image: eclipse-temurin:17-jre
+    image: eclipse-temurin:25-jre
     working_dir: /app
     volumes: [".:/app"]
     command: java -Xmx192m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -jar shop.jar web
@@ -14,7 +14,7 @@ services:
       db: {condition: service_healthy}
       kafka: {condition: service_started}
   worker:
-    image: eclipse-temurin:17-jre
+    image: eclipse-temurin:25-jre
     working_dir: /app
     volumes: [".:/app"]
     command: java -Xmx96m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -jar shop.jar worker

@@ -7,7 +7,7 @@
     <dependency>
       <groupId>org.springframework</groupId>
       <artifactId>spring-context</artifactId>
-      <version>6.1.14</version>
+      <version>7.1.0</version>
     </dependency>
   </dependencies>
 </project>
