@@ -14,7 +14,7 @@ import tempfile
 from pathlib import Path
 
 SOURCE = Path(__file__).with_name("preload.c")
-_OPTIONS = "-std=gnu11", "-O2", "-s", "-shared", "-fPIC", "-fno-stack-protector"
+_OPTIONS = "-std=gnu23", "-O2", "-s", "-shared", "-fPIC", "-fno-stack-protector"
 
 
 def library(*, beside_source: bool = False) -> Path:

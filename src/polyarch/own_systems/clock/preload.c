@@ -32,7 +32,7 @@
 #define BRIEF (20 * MILLISECOND) /* a shorter wait is part of some work, and ends without permission */
 #define ABANDONED (2 * SECOND)   /* a slot that has not been renewed for so long is free */
 #define SLOTS 256
-#define REAL(name) static __typeof__(name) *real; if (!real) real = next(#name)
+#define REAL(name) static typeof(name) *real; if (!real) real = next(#name)
 
 enum { OPEN, FORKS_ONLY, CLOSED }; /* whose timeouts may end */
 enum { FUTEX_WAIT = 0, FUTEX_WAIT_BITSET = 9, FUTEX_PRIVATE = 128, FUTEX_REALTIME = 256 };

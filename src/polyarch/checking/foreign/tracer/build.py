@@ -40,7 +40,7 @@ def _compile(target: Path) -> None:
     target.parent.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=target.parent) as folder:
         made = Path(folder, "tracer")
-        command = [*compiler, "-std=gnu11", "-O2", "-s", *map(str, sorted(HERE.glob("*.c"))), "-o", str(made)]
+        command = [*compiler, "-std=gnu23", "-O2", "-s", *map(str, sorted(HERE.glob("*.c"))), "-o", str(made)]
         done = subprocess.run(command, capture_output=True, text=True)
         if done.returncode:
             reason = next((line for line in done.stderr.splitlines() if "error" in line), "no reason given")

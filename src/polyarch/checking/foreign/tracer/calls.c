@@ -53,7 +53,7 @@ bool install_filter(void) {
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_KILL_PROCESS),
         BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
     };
-    _Static_assert(COUNT < 256, "a jump has eight bits");
+    static_assert(COUNT < 256, "a jump has eight bits");
     for (int i = 0; i < COUNT; i++)
         filter[4 + i] = (struct sock_filter)BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, harmless[i], COUNT - i, 0);
     filter[COUNT + 4] = (struct sock_filter)BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_TRACE);

@@ -14,7 +14,7 @@ typedef struct {
     long origins[2]; /* of CLOCK_REALTIME and CLOCK_MONOTONIC */
 } Clock;
 
-_Static_assert(TICK == 200 && SECOND == 1000000000 && SYS_clock_gettime == 228, "the code below has them");
+static_assert(TICK == 200 && SECOND == 1000000000 && SYS_clock_gettime == 228, "the code below has them");
 extern const char clock_code[], clock_code_end[];
 __asm__(".pushsection .rodata\n"
         "clock_code:\n"

@@ -4,7 +4,6 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -74,7 +73,7 @@ void poke(Thread *t, long at, const void *from, long size);
 long noise(Thread *t, long at, long size);
 void answer(Thread *t, long result);
 void park(Thread *t, State state, long deadline);
-void note(const char *format, ...) __attribute__((format(printf, 1, 2)));
+[[gnu::format(printf, 1, 2)]] void note(const char *format, ...);
 bool finish_call(Thread *t);
 void reap(Process *process);
 int borrow(Thread *t, int fd);
