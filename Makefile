@@ -1,9 +1,10 @@
 # Sets up .venv from the locks with nothing but Python's own venv and pip, then runs one thing.
 # make help lists the targets.  The special suites are in mk/.
 #
-# PYTHON=python3.13 make ...   chooses the interpreter (3.11 or newer) of a new .venv.
+# PYTHON=python3.15 make ...   chooses the interpreter (3.14 or newer) of a new .venv.
 
-PYTHON ?= python3
+# Ray has no build for a newer Python than that of .python-version.
+PYTHON ?= $(or $(shell command -v python$$(cat .python-version)),python3)
 VENV := .venv
 BIN := $(VENV)/bin
 UV ?= uv
@@ -103,8 +104,8 @@ lint: $(INSTALLED_DEV) ## ruff and mypy
 
 # The two lines before `venv` name what is missing: Debian ships python3 without ensurepip.
 $(BIN)/python:
-	@command -v $(PYTHON) >/dev/null || { echo "polyarch: no $(PYTHON) on the path; install Python 3.11 or newer, or run: make PYTHON=/path/to/python3" >&2; exit 1; }
-	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || { echo "polyarch: $(PYTHON) is older than Python 3.11; run: make PYTHON=python3.11 (or newer)" >&2; exit 1; }
+	@command -v $(PYTHON) >/dev/null || { echo "polyarch: no $(PYTHON) on the path; install Python 3.14 or newer, or run: make PYTHON=/path/to/python3" >&2; exit 1; }
+	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 14))' || { echo "polyarch: $(PYTHON) is older than Python 3.14; run: make PYTHON=python3.14 (or newer)" >&2; exit 1; }
 	@$(PYTHON) -c 'import ensurepip, venv' 2>/dev/null || { echo "polyarch: $(PYTHON) cannot make virtual environments; run: sudo apt-get install python3-venv" >&2; exit 1; }
 	$(PYTHON) -m venv $(VENV)
 

@@ -65,7 +65,7 @@ def wait_for(attempt) -> None:
         try:
             attempt()
             return
-        except (OSError, subprocess.CalledProcessError):
+        except OSError, subprocess.CalledProcessError:
             if time.monotonic() > until:
                 raise
             time.sleep(0.5)

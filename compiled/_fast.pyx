@@ -199,7 +199,7 @@ cdef class SplitMix:
 @cython.no_gc
 @cython.freelist(64)
 cdef class Call:
-    """An awaitable that yields a remote call or a suspension, and returns what it is resumed with."""
+    """An awaitable that yields a suspension, and returns what it is resumed with."""
 
     def __await__(self):
         return self
@@ -230,11 +230,6 @@ cdef Call awaiting(message):
     cdef Call it = Call.__new__(Call)
     it.message = message
     return it
-
-
-def call(reference, method, tuple arguments):
-    PyObject_GC_UnTrack(<void *>arguments)  # now, while its neighbours in the collector's list are cached
-    return awaiting((reference, method, arguments))
 
 
 cdef int resume_call(PyObject *self, PyObject *value, PyObject **result) noexcept:

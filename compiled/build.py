@@ -198,7 +198,7 @@ def joined(unit: str) -> str:
     types = {name for other in UNITS for name in declared(other) if other <= unit}  # _core before _sim
     typed = Typed(types, UNITS[unit])
     trees = [ast.parse((SOURCE / f"{module.replace('.', '/')}.py").read_text()) for module in UNITS[unit]]
-    first = "import cython\nfrom polyarch._fast import call\n"
+    first = "import cython\n"
     last = "foresee_with(foresee)" if unit == "_sim" else ""
     return "\n\n".join([first, *(ast.unparse(typed.visit(tree)) for tree in trees), last])
 

@@ -21,7 +21,7 @@ programs: ## Build the WebAssembly that can move; needs binaryen's wasm-opt
 	wasm-opt $(SURVEY).wat -O2 --asyncify --pass-arg=asyncify-imports@host.move -S -o $(SURVEY).moving.wat
 
 # Each lock holds one layer; the upper ones are resolved under the pins of the first.
-COMPILE := $(UV) pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-annotate \
+COMPILE := $(UV) pip compile --quiet --universal --python-version 3.14 --generate-hashes --no-annotate \
 	--no-header --no-emit-index-url --no-emit-find-links --upgrade
 lock: ## Resolve and upgrade the dependencies; needs uv
 	$(COMPILE) --group programs --output-file requirements/systems.lock

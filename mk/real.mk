@@ -10,7 +10,7 @@
 #
 # WordPress, MariaDB and Chromium are Debian's, Gitea is conda-forge's, and Parse Server is npm's.
 # To upgrade the others:
-#   uv pip compile --universal --python-version 3.11 --generate-hashes --no-annotate --no-header \
+#   uv pip compile --universal --python-version 3.14 --generate-hashes --no-annotate --no-header \
 #       --upgrade tests/real/programs.in -o tests/real/programs.lock
 
 APPS ?= wordpress gitea oscar wagtail synapse ihatemoney helpdesk parse kinto kinto:docker

@@ -27,7 +27,7 @@ def shown_names(text):
 def exists(name):
     try:
         pkgutil.resolve_name(name)
-    except (ImportError, AttributeError):
+    except ImportError, AttributeError:
         return False
     return True
 

@@ -38,9 +38,9 @@ def read(cls: type, fields: dict[str, Any]) -> Iterator[str]:
     """Like ``forgotten_awaits``, without the cache."""
     try:
         classes = _classes(inspect.getsource(sys.modules[cls.__module__]))
-    except (KeyError, OSError, TypeError, SyntaxError):  # entered at a prompt
+    except KeyError, OSError, TypeError, SyntaxError:  # entered at a prompt
         return
-    first = cls.__dict__.get("__firstlineno__", 0)  # since Python 3.13; a name may be defined twice
+    first = cls.__dict__.get("__firstlineno__", 0)  # a name may be defined twice
     tree = next((node for name, node in classes if name == cls.__qualname__ and node.lineno >= first), None)
     if tree is None:  # generated
         return

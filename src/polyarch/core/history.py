@@ -120,7 +120,7 @@ def _invocation(done: Done, method: Method) -> Invocation:
 def _typed(value: Any, method: Method) -> Any:
     try:
         return msgspec.convert(value, _result_type(method))
-    except (msgspec.ValidationError, TypeError):  # the client's class may declare another type than the port
+    except msgspec.ValidationError, TypeError:  # the client's class may declare another type than the port
         return value
 
 

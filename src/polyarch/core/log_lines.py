@@ -85,7 +85,7 @@ def without_host(target: str) -> str:
 def _of_json(text: str) -> Logged | None:
     try:
         told = json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     fields = _flattened(told)
     method, target, time = (_first(fields, name) for name in ("method", "target", "time"))

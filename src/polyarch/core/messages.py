@@ -20,7 +20,7 @@ import inspect
 import sys
 import types
 import typing
-from collections.abc import Callable, Coroutine, Generator
+from collections.abc import Callable, Coroutine
 from typing import Any, Concatenate, ParamSpec, TypeVar, overload
 from zlib import crc32
 
@@ -344,7 +344,7 @@ def _value_check(where: str, t: Any, shape: Shape | None) -> Callable[[Any], Any
 def _stub(method: Method) -> Callable[..., Any]:
     """The sending side of a method, with its own parameter names and defaults.  Its other names are of the
     kind that Python reserves, so that none is the user's."""
-    scope: dict[str, Any] = {"__method__": method, "__ask__": call}
+    scope: dict[str, Any] = {"__method__": method}
     parameters = []
     for i, p in enumerate(method.parameters):
         if p.default is inspect.Parameter.empty:
@@ -357,18 +357,7 @@ def _stub(method: Method) -> Callable[..., Any]:
     if method.is_oneway:
         exec(f"{head}    __to__._env.send(__to__, __method__, ({names}))\n", scope)
         return typing.cast("Callable[..., Any]", scope[method.name])
-    # Only Python 3.11 can end an awaitable written in C without raising StopIteration.
-    if inspect.isgeneratorfunction(call) or sys.version_info >= (3, 12):
-        exec(f"{head}    return (yield __to__, __method__, ({names}))\n", scope)
-        stub = types.coroutine(scope[method.name])
-    else:
-        exec(f"{head}    return __ask__(__to__, __method__, ({names}))\n", scope)
-        stub = scope[method.name]
+    exec(f"{head}    return (yield __to__, __method__, ({names}))\n", scope)
+    stub = types.coroutine(scope[method.name])
     stub.__doc__ = method.doc
     return typing.cast("Callable[..., Any]", stub)
-
-
-@types.coroutine
-def call(reference: Reference, method: Method, arguments: tuple[Any, ...]) -> Generator[Any, Any, Any]:
-    """Call another node and return the answer."""
-    return (yield (reference, method, arguments))

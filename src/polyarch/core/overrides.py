@@ -84,7 +84,7 @@ def _is_plain(function: Any) -> bool:
         return False
     try:
         tree = ast.parse(textwrap.dedent(inspect.getsource(function)))
-    except (OSError, SyntaxError):
+    except OSError, SyntaxError:
         return False
     returned = (node.value for node in ast.walk(tree) if isinstance(node, ast.Return) and node.value)
     return function.__name__ != "<lambda>" and all(isinstance(one, _NEVER_AWAITABLE) for one in returned)

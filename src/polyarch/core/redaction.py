@@ -45,7 +45,6 @@ _ISSUED = r"[sr]k_(?:live|test)_|whsec_|gh[pousr]_|github_pat_|glpat-|xox[abprs]
 """How the tokens of Stripe, GitHub, GitLab, Slack, OpenAI and Anthropic begin."""
 _MASKED = r"""\*+[)\],.:`]*+(?![^&\s"';])"""
 """A value that is masked already, with the punctuation of the sentence around it."""
-# Groups are atomic, not possessive: before Python 3.11.5, a failed lookahead in those consumes text.
 _PLACES = (
     rf"""-H\s*["']{{0,4}}(?P<q>["']){_NAME}:\s*(?P<value>(?>(?:(?!(?P=q)).)*))""",
     rf"""{_HEADER}: +(?P<value>[^"'\r\n]*+)""",

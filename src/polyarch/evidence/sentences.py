@@ -115,7 +115,7 @@ def filled(template: str, table: Table) -> str:
     """The sentence; empty if one of its figures was not measured."""
     try:
         return FIELD.sub(lambda field: _field(field, table), template)
-    except (LookupError, ZeroDivisionError):
+    except LookupError, ZeroDivisionError:
         return ""
 
 

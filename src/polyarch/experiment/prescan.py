@@ -85,7 +85,7 @@ class _Search:
         if file not in self._names:
             try:
                 self._names[file] = _names_in(file.read_bytes())
-            except (SyntaxError, ValueError, RecursionError):
+            except SyntaxError, ValueError, RecursionError:
                 self._names[file] = None
         return self._names[file]
 
@@ -109,7 +109,7 @@ class _Search:
         if place.startswith("polyarch."):
             try:
                 found = pkgutil.resolve_name(place)
-            except (ImportError, AttributeError):
+            except ImportError, AttributeError:
                 return True  # Python will report the line
             return isinstance(found, type) and issubclass(found, self.kinds)
         parts = place.lstrip(".").split(".")

@@ -57,7 +57,7 @@ def _version(program: Path) -> tuple[int, ...]:
     """Empty if the program does not tell it."""
     try:
         said = subprocess.run([program, "--version"], capture_output=True, timeout=5).stdout
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return ()
     found = re.search(rb"(\d+)\.(\d+)", said)
     return tuple(map(int, found.groups())) if found else ()

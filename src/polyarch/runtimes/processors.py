@@ -119,7 +119,8 @@ def _busy(*kinds: str) -> float:
     import psutil
 
     times = psutil.cpu_times(percpu=True)
-    return sum(getattr(times[at], name, 0.0) for at in processors() if at < len(times) for name in kinds)
+    seconds = (getattr(times[at], name, 0.0) for at in processors() if at < len(times) for name in kinds)
+    return float(sum(seconds))
 
 
 def _kernel_threads() -> dict[int, float]:

@@ -3,7 +3,7 @@
 import asyncio
 import json
 import random
-import sys
+from compression import zstd
 
 import aiohttp
 import brotli
@@ -29,11 +29,6 @@ from polyarch.own_systems.workload.sending.sessions import Session
 from polyarch.own_systems.workload.templates import unique_value
 from polyarch.own_systems.workload.visits import label, scripts_in
 from polyarch.runtimes.links.ledger import told
-
-if sys.version_info >= (3, 14):
-    from compression import zstd
-else:
-    from backports import zstd
 
 pytestmark = pytest.mark.varies
 

@@ -185,7 +185,7 @@ class NatsQueue(Queue):
         link = await self._connected()
         try:
             await link.run(self._publish(link, topic, msgspec.msgpack.encode(message), id))
-        except (NatsError, OSError, TimeoutError):
+        except NatsError, OSError, TimeoutError:
             raise Timeout("the queue did not confirm the message") from None
 
     async def take(
@@ -194,7 +194,7 @@ class NatsQueue(Queue):
         link = await self._connected()
         try:
             messages = await link.run(self._take(link, topic, group, at_most, wait))
-        except (NatsError, OSError, TimeoutError):
+        except NatsError, OSError, TimeoutError:
             # Messages in transit are not lost: they are redelivered.
             raise Unreachable("the queue does not answer") from None
         return [self._delivery(message, of) for message in messages]
@@ -203,7 +203,7 @@ class NatsQueue(Queue):
         link = await self._connected()
         try:
             return await link.run(self._backlog(link, topic, group))
-        except (NatsError, OSError, TimeoutError):
+        except NatsError, OSError, TimeoutError:
             raise Unreachable("the queue does not answer") from None
 
     async def close(self) -> None:
@@ -230,7 +230,7 @@ class NatsQueue(Queue):
             self._opening.add_done_callback(self._opened)
         try:
             return await asyncio.shield(self._opening)  # shared by all waiting callers
-        except (NatsError, OSError, TimeoutError):
+        except NatsError, OSError, TimeoutError:
             raise Unreachable("the queue cannot be reached") from None
 
     async def _open(self) -> _Link:
@@ -296,7 +296,7 @@ class NatsQueue(Queue):
                 await link.run(link.client.request(reply, b"+ACK", self.time_limit))
             else:
                 await link.run(link.client.publish(reply, b"+ACK"))
-        except (NatsError, OSError, TimeoutError):
+        except NatsError, OSError, TimeoutError:
             return False
         self._count(link, 1 + confirmed)
         return True

@@ -46,7 +46,7 @@ class NatsServer(Component):
         try:
             greeting = await asyncio.wait_for(reader.readline(), 1.0)  # INFO {...}
             return bool(json.loads(greeting.partition(b" ")[2]).get("jetstream"))
-        except (OSError, TimeoutError, ValueError):
+        except OSError, TimeoutError, ValueError:
             return False
         finally:
             writer.close()

@@ -122,7 +122,7 @@ class PostgresServer(Component):
                 return False
             connection = await connect(self.address, timeout=1.0)
             await connection.close(timeout=1.0)
-        except (asyncpg.PostgresError, asyncpg.InterfaceError, OSError, TimeoutError):
+        except asyncpg.PostgresError, asyncpg.InterfaceError, OSError, TimeoutError:
             return False
         return True
 

@@ -90,7 +90,7 @@ class RedisServer(Component):
         client = _client(self.folder / SOCKET)
         try:
             return bool(await asyncio.wait_for(client.execute_command("PING"), 1.0))  # fails while it loads
-        except (RedisError, OSError):
+        except RedisError, OSError:
             return False
         finally:
             await client.connection_pool.disconnect()
@@ -157,7 +157,7 @@ class _Delivery(Delivery[M]):
         """The number of messages that this acknowledged; None if the server did not answer."""
         try:
             return int(await self._queue.ask("XACK", *self._place))
-        except (RedisError, OSError):
+        except RedisError, OSError:
             return None
 
 
@@ -213,13 +213,13 @@ class RedisQueue(Queue):
                     )
                 else:
                     await self._run(asyncio.sleep(min(PAUSE, left)))
-        except (RedisError, OSError):
+        except RedisError, OSError:
             raise Unreachable("the queue does not answer") from None
 
     async def backlog(self, topic: str, group: str) -> int:
         try:
             return int(await self.ask("EVAL", BACKLOG, 1, topic, group))
-        except (RedisError, OSError):
+        except RedisError, OSError:
             raise Unreachable("the queue does not answer") from None
 
     async def close(self) -> None:

@@ -138,7 +138,7 @@ def _compiled(file: str, source: str) -> dict[CodeType, _Marked]:
             plain = compile(tree, file, "exec", dont_inherit=True)
             blocks = {_first_line(node): _mark(node.body, []) for node in _outermost(tree)}
             marking = compile(ast.fix_missing_locations(tree), file, "exec", dont_inherit=True)
-    except (SyntaxError, ValueError, RecursionError):
+    except SyntaxError, ValueError, RecursionError:
         return {}
     marked = {(code.co_qualname, code.co_firstlineno): code for code in codes_in(marking)}
     return {

@@ -240,7 +240,7 @@ class Server(Endpoint):
             return self._fail(
                 FOLLOWS_PROTOCOL, f"wrote {printable(line, 100)}, which is not a message: {error}"
             )
-        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+        except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
             return self._fail(
                 FOLLOWS_PROTOCOL, f"wrote {printable(line, 100)!r}, which is not JSON; logs belong on stderr"
             )

@@ -197,7 +197,7 @@ def hash_of(audit: Any) -> str:
     """Of an audit; empty if it cannot be encoded."""
     try:
         return hashlib.sha256(msgspec.msgpack.encode(audit, order="deterministic")).hexdigest()[:8]
-    except (TypeError, OverflowError, RecursionError, UnicodeError):
+    except TypeError, OverflowError, RecursionError, UnicodeError:
         return ""
 
 

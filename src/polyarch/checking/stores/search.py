@@ -288,7 +288,7 @@ class Search(Target[_Plan, dict[str, Violation], Violation, StoreCheck | StoreRe
         self.violation, first, file = searched.smallest, searched.first, searched.file
         if searched.unsaved:
             self.cluster.warnings[f"the round could not be saved: {searched.unsaved}"] = None
-        common = self._common() | {"interrupted": searched.interrupted}
+        common: dict[str, Any] = self._common() | {"interrupted": searched.interrupted}
         if self.replayed is not None:
             path, saved, _ = self.replayed
             return StoreReplay(**common, file=str(path), promise=saved.promise, broke=self.broke)

@@ -362,7 +362,7 @@ def _simulate(
         steps.wait(crowds + breaks)
 
 
-def _crowded(question: Question, pace: Pace, forked: bool) -> Generator[Any, None, None]:
+def _crowded(question: Question, pace: Pace, forked: bool) -> Generator[Any]:
     """The clients that saturate a simulated system and its rounds; then one further round at each step.  It
     is a separate deployment, because many concurrent clients leave unfinished work behind, and a history that
     takes longer to check than to make."""
@@ -381,7 +381,7 @@ def _crowded(question: Question, pace: Pace, forked: bool) -> Generator[Any, Non
             yield at_saturation(trial, found, effort)
 
 
-def _broken(entry: _Entry, load: Load, pace: Pace, forked: bool) -> Generator[Any, None, None]:
+def _broken(entry: _Entry, load: Load, pace: Pace, forked: bool) -> Generator[Any]:
     """The effects of kills, the record with their history, and then the effects of lost machines."""
     if forked:
         entry.trial.question.progress = lambda *_: None

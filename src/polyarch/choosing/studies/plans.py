@@ -338,7 +338,7 @@ def _sizes(
         return sizes
     try:
         sizes = [int(size) for size in (given.split(",") if isinstance(given, str) else given)]
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         raise BadUse(f"--nodes takes sizes such as 1,2,4,8, not {given!r}") from None
     fewest, words = (3, "three") if needs_a_law else (2, "two")
     if len(set(sizes)) < fewest or len(set(sizes)) < len(sizes):

@@ -233,7 +233,7 @@ class Share:
     def _receive(self, number: int, pipe: Connection) -> None:
         try:
             message = pipe.recv()
-        except (EOFError, OSError):
+        except EOFError, OSError:
             message = "raised", "its process has died"
         match message:
             case "told", [Finding() as finding]:

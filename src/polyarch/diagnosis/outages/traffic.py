@@ -174,7 +174,7 @@ class _Connection:
         try:
             if self.answers is not None:
                 self.answers.feed_data(data)
-        except (HttpParserError, HttpParserUpgrade):  # another protocol follows
+        except HttpParserError, HttpParserUpgrade:  # another protocol follows
             self.answers = None
         if self.status and self.asked and self.asked[0][0] == "HEAD":
             self.on_message_complete()
@@ -246,7 +246,7 @@ class _Requests:
         try:
             if self.parser is not None:
                 self.parser.feed_data(data)
-        except (HttpParserError, HttpParserUpgrade):
+        except HttpParserError, HttpParserUpgrade:
             self.parser = None
 
     def on_url(self, part: bytes) -> None:

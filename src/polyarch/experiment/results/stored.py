@@ -48,7 +48,7 @@ class Format(NamedTuple):
             try:
                 for migrate in migrations:
                     migrate(document)
-            except (AttributeError, KeyError, TypeError):
+            except AttributeError, KeyError, TypeError:
                 document = msgspec.json.decode(data)  # it has another form: decoding says where
             else:
                 document["polyarch"] = self.mark

@@ -74,7 +74,7 @@ def hear(pipes: Iterable[Pipe]) -> Iterator[tuple[Pipe, Any]]:
     for pipe in ready:
         try:
             told = pipe.recv()
-        except (EOFError, ConnectionError):
+        except EOFError, ConnectionError:
             raise RuntimeError("a forked process has died") from None
         yield pipe, told
 

@@ -10,7 +10,7 @@ from typing import Any
 
 from polyarch.experiment.workers.pool import Pipe, forks, hear, reply
 
-Job = Callable[[], Generator[Any, None, None]]
+Job = Callable[[], Generator[Any]]
 """A generator function that yields the result of each step."""
 
 
@@ -64,7 +64,7 @@ class Steps(contextlib.ExitStack):
     def spread_out(self, function: Callable[[Any], Any], jobs: Iterable[Any]) -> Iterable[tuple[int, Any]]:
         """As ``pool.spread_out``, on these workers: jobs of a single step."""
 
-        def once(job: Any) -> Generator[Any, None, None]:
+        def once(job: Any) -> Generator[Any]:
             yield function(job)
 
         results: dict[int, Any] = {}

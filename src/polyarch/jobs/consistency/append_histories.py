@@ -83,7 +83,7 @@ def _one_line(number: int, line: str) -> _Event:
                     number, process and int(process), fields[":type"][1:], _decode(steps.replace(" ", ",")),
                     index and int(index), time and int(time),
                 )  # fmt: skip
-            except (ValueError, msgspec.DecodeError):
+            except ValueError, msgspec.DecodeError:
                 pass
     ((_, one),) = edn.elements(line)
     return _event(number, one, ":")

@@ -118,6 +118,6 @@ def _atom(atom: str) -> Any:
         for suffix, number in (("N", int), ("M", Decimal)):
             try:
                 return number(atom.removesuffix(suffix))
-            except (ValueError, InvalidOperation):
+            except ValueError, InvalidOperation:
                 continue
     return atom

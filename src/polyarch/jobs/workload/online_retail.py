@@ -227,7 +227,7 @@ def _quantity(text: str, comma: bool) -> int:
         number = typed_number(text, comma)
         if abs(number) < 10**9 and number == int(number):
             return int(number)
-    except (ArithmeticError, ValueError):
+    except ArithmeticError, ValueError:
         pass
     raise ValueError(f"Quantity {text!r}: a whole number such as 6 or -1 is needed")
 
@@ -236,7 +236,7 @@ def _quantity(text: str, comma: bool) -> int:
 def _pence(text: str, comma: bool) -> int:
     try:
         pence = int((typed_number(text, comma) * 100).to_integral_value())
-    except (ArithmeticError, ValueError):
+    except ArithmeticError, ValueError:
         raise ValueError(f"UnitPrice {text!r}: pounds such as 2.55 are needed") from None
     if abs(pence) > 10**9:
         raise ValueError(f"UnitPrice {text!r}: at most 10,000,000 pounds")

@@ -73,7 +73,7 @@ class Kafka(Feed):
         while True:
             try:
                 backlog = await asyncio.to_thread(self._backlog)
-            except (OSError, ValueError):  # the next look reports it
+            except OSError, ValueError:  # the next look reports it
                 await self.close()
                 return
             awaited = {

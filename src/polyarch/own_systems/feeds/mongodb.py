@@ -70,7 +70,7 @@ class MongoDb(Feed):
                 for name, usage in admin.command("top")["totals"].items()
                 if "." in name and not is_the_servers_own(name)
             }, (self._process(), commits, metrics["ttl"]["deletedDocuments"], renames)
-        except (OperationFailure, KeyError):  # the user may not see statistics, so everything is compared
+        except OperationFailure, KeyError:  # the user may not see statistics, so everything is compared
             return {}, object()
 
     def _process(self) -> object:

@@ -220,7 +220,7 @@ class PostgreSql(Sql):
                 )
             except asyncpg.LockNotAvailableError:
                 raise NotRewound(BLOCKED) from None
-            except (asyncpg.UniqueViolationError, asyncpg.DeadlockDetectedError):
+            except asyncpg.UniqueViolationError, asyncpg.DeadlockDetectedError:
                 raise Conflict from None
             except asyncpg.InsufficientPrivilegeError:
                 raise NotRewound(f"the user {self.login[0]} is not a superuser") from None

@@ -4,17 +4,12 @@ from __future__ import annotations
 
 import gzip
 import struct
-import sys
 import zlib
 from collections.abc import Callable, Iterator, Sequence
+from compression import zstd
 from typing import NamedTuple
 
 from polyarch.runtimes.links.protocols.kafka import Fields
-
-if sys.version_info >= (3, 14):
-    from compression import zstd
-else:
-    from backports import zstd
 
 _FORMAT = 2
 """That of Kafka 0.11 and later."""
@@ -51,7 +46,7 @@ def records_in(batch: bytes) -> Iterator[Record]:
         raise ValueError(f"it is compressed with {codec}")
     try:
         fields = Fields(_UNPACK[codec](batch[header.at :]), flexible=False, header=0)
-    except (OSError, EOFError, zlib.error, zstd.ZstdError):
+    except OSError, EOFError, zlib.error, zstd.ZstdError:
         raise ValueError(f"it is no valid {codec}") from None
     for _ in range(count):
         fields.varint()  # its size

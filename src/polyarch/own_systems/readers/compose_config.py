@@ -38,7 +38,7 @@ def composes_model(folder: Path, files: Sequence[Path], environment: Mapping[str
         return {}
     try:
         compose_program()
-    except (NotStarted, OSError):
+    except NotStarted, OSError:
         return {}
     text = json.dumps(ask_compose(folder, files, environment)[0])
     if "\\u0000" in text or "\\ufffd" in text:

@@ -65,7 +65,7 @@ def shape_of(response: Response) -> Shape:
             value = (
                 msgspec.json.decode(body) if len(body) < (_LARGEST if first == b"{" else 10 * _SHORT) else []
             )
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             return Shape("text")
         if isinstance(value, list):  # a batch of GraphQL or JSON-RPC
             calls = (

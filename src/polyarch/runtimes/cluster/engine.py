@@ -115,7 +115,7 @@ class Engine:
             try:
                 line = ray.get(answer, timeout=_SECONDS).strip()
                 hello = json.loads(line) if line.startswith("{") else {"refused": line or "it says nothing"}
-            except (ray.exceptions.RayActorError, ray.exceptions.ActorUnschedulableError):
+            except ray.exceptions.RayActorError, ray.exceptions.ActorUnschedulableError:
                 continue  # Ray considers a lost machine alive for some seconds
             except Exception as error:
                 hello = {"refused": _line(error)}

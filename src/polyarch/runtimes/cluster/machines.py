@@ -182,7 +182,7 @@ class RemoteMachine(Machine):
                         waiting.set_result(value)
                     else:
                         waiting.set_exception(ComponentError(f"{value} (on {self.host})"))
-        except (OSError, asyncio.IncompleteReadError):
+        except OSError, asyncio.IncompleteReadError:
             pass
         self._writer.close()
         self.lost = True
@@ -268,5 +268,5 @@ async def serve(
             task = asyncio.create_task(obey(*await _receive(reader)))
             tasks.add(task)
             task.add_done_callback(tasks.discard)
-    except (OSError, asyncio.IncompleteReadError):
+    except OSError, asyncio.IncompleteReadError:
         pass

@@ -164,7 +164,7 @@ class _Departure(_End):
         try:
             async with asyncio.timeout(_CONNECT_SECONDS):
                 self.join(await self.program.connect(machine, there))
-        except (OSError, TimeoutError):
+        except OSError, TimeoutError:
             self.transport.abort()
 
 

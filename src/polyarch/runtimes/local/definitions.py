@@ -100,7 +100,7 @@ def _literal(value: Any) -> str | None:
     try:
         text = repr(value)
         return text if type(ast.literal_eval(text)) is type(value) else None
-    except (ValueError, SyntaxError, TypeError, MemoryError, RecursionError):
+    except ValueError, SyntaxError, TypeError, MemoryError, RecursionError:
         return None
 
 

@@ -242,7 +242,7 @@ class _Questions:
         for _ in range(100):  # then let other events proceed
             try:
                 data = self.socket.recv(65535)
-            except (BlockingIOError, InterruptedError):
+            except BlockingIOError, InterruptedError:
                 return
             except ConnectionRefusedError:
                 self.refused(*self.waiting)

@@ -70,7 +70,7 @@ class FrameLinks:
             mine = self.port.partition(":")[0], 0
             loop = asyncio.get_running_loop()
             await loop.create_connection(lambda: stream, host, int(port), local_addr=mine)
-        except (OSError, ValueError):
+        except OSError, ValueError:
             stream.connection_lost(None)
 
     def place(self, host: str) -> str:

@@ -7,7 +7,6 @@ Times are nanoseconds of ``time.monotonic_ns``: CLOCK_MONOTONIC, which the event
 from __future__ import annotations
 
 import asyncio
-import ctypes
 import heapq
 import itertools
 import os
@@ -88,9 +87,11 @@ class TimerFd:
     """
 
     def __init__(self, wake: Callable[[], None]) -> None:
+        if sys.platform != "linux":
+            raise OSError("timerfd is a Linux system call")
         self._loop = asyncio.get_running_loop()
         self._wake = wake
-        self._fd = _timerfd_create()
+        self._fd = os.timerfd_create(time.CLOCK_MONOTONIC, flags=os.TFD_NONBLOCK | os.TFD_CLOEXEC)
         try:
             self._loop.add_reader(self._fd, self._expired)
         except NotImplementedError as error:  # a loop without descriptors
@@ -98,7 +99,8 @@ class TimerFd:
             raise OSError("this event loop cannot watch a timerfd") from error
 
     def arm(self, at: int) -> None:
-        _timerfd_arm(self._fd, max(1, at))  # zero would disarm it
+        at = max(1, at)  # zero would disarm it
+        os.timerfd_settime_ns(self._fd, flags=os.TFD_TIMER_ABSTIME, initial=at)
 
     def close(self) -> None:
         if self._fd >= 0:
@@ -120,48 +122,3 @@ def precise_timer(wake: Callable[[], None]) -> Timer:
         return TimerFd(wake)
     except OSError:
         return LoopTimer(wake)
-
-
-# --- timerfd(2): in Python from 3.13 on; before, straight from the C library ---------------------------
-
-if sys.platform == "linux" and sys.version_info >= (3, 13):
-
-    def _timerfd_create() -> int:
-        return os.timerfd_create(time.CLOCK_MONOTONIC, flags=os.TFD_NONBLOCK | os.TFD_CLOEXEC)
-
-    def _timerfd_arm(fd: int, at: int) -> None:
-        os.timerfd_settime_ns(fd, flags=os.TFD_TIMER_ABSTIME, initial=at)
-
-elif sys.platform == "linux":
-
-    class _ItimerSpec(ctypes.Structure):
-        _fields_ = [
-            ("interval_s", ctypes.c_long),
-            ("interval_ns", ctypes.c_long),
-            ("value_s", ctypes.c_long),
-            ("value_ns", ctypes.c_long),
-        ]
-
-    _ABSOLUTE = 1  # TFD_TIMER_ABSTIME
-    _libc = ctypes.CDLL(None, use_errno=True)
-
-    def _timerfd_create() -> int:
-        if not hasattr(_libc, "timerfd_create"):
-            raise OSError("this C library has no timerfd")
-        fd: int = _libc.timerfd_create(time.CLOCK_MONOTONIC, os.O_NONBLOCK | os.O_CLOEXEC)
-        if fd < 0:
-            raise OSError(ctypes.get_errno(), "timerfd_create failed")
-        return fd
-
-    def _timerfd_arm(fd: int, at: int) -> None:
-        spec = _ItimerSpec(0, 0, *divmod(at, _SECOND))
-        if _libc.timerfd_settime(fd, _ABSOLUTE, ctypes.byref(spec), None):
-            raise OSError(ctypes.get_errno(), "timerfd_settime failed")
-
-else:
-
-    def _timerfd_create() -> int:
-        raise OSError("timerfd is a Linux system call")
-
-    def _timerfd_arm(fd: int, at: int) -> None:
-        raise OSError("timerfd is a Linux system call")

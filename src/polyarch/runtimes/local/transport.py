@@ -266,7 +266,7 @@ class Connection(asyncio.Protocol):
                     break
                 try:
                     frame = _decode(data[at + HEADER : end])
-                except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+                except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
                     self.close("a frame that is not MessagePack")
                     break
                 handle(self, frame, end - at)

@@ -58,8 +58,8 @@ class Machine(Record, frozen=True, kw_only=True, omit_defaults=True):
         if role in self.roles or not self.roles:
             return self.roles.get(role, GUESS)
         known = [costs for name, costs in self.roles.items() if name != "client"]
-        mean = {name: sum(getattr(c, name) for c in known) / len(known) for name in ("event", "wake")}
-        return Costs(**mean)
+        event, wake = sum(costs.event for costs in known), sum(costs.wake for costs in known)
+        return Costs(event=event / len(known), wake=wake / len(known))
 
 
 class CalibratedProcess(SimProcess):

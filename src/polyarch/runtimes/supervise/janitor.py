@@ -79,7 +79,7 @@ def parents() -> dict[int, int]:
                 with open(f"/proc/{name}/stat", "rb") as stat:
                     # The command's name is in parentheses and may contain any character; the parent follows.
                     found[int(name)] = int(stat.read().rpartition(b")")[2].split()[1])
-            except (OSError, IndexError):
+            except OSError, IndexError:
                 pass  # it has ended in the meantime
     return found
 
@@ -110,7 +110,7 @@ def send(signum: int, pids: Iterable[int]) -> None:
     for pid in pids:
         try:
             os.kill(pid, signum)
-        except (ProcessLookupError, PermissionError):  # the latter: on macOS, a group of zombies
+        except ProcessLookupError, PermissionError:  # the latter: on macOS, a group of zombies
             pass
 
 
@@ -136,7 +136,7 @@ def free_memory(data: str) -> None:
             segment = int(file.read(4096).splitlines()[6].split()[1])
             os.seteuid(os.fstat(file.fileno()).st_uid)
         _libc.shmctl(segment, IPC_RMID, None)
-    except (OSError, ValueError, IndexError):
+    except OSError, ValueError, IndexError:
         pass  # no server is running there, or it has no segment yet
     finally:
         os.seteuid(us)
@@ -443,7 +443,7 @@ def main() -> None:
         try:
             # Also if a forked copy of the parent still holds the control socket open.
             poll.register(os.pidfd_open(parent), select.POLLIN)
-        except (OSError, AttributeError):  # an old kernel, a Python that was built for one, or no parent
+        except OSError, AttributeError:  # an old kernel, a Python that was built for one, or no parent
             look_every = 200  # ms
         tell({"event": "ready", "folder": folder})
         pending = b""

@@ -1,4 +1,4 @@
-"""Functions of the Linux kernel that Python 3.11 lacks: namespaces, mounts, and network devices.
+"""Functions of the Linux kernel: namespaces, mounts, and network devices.
 
 It imports the standard library only: ``enter.py`` needs it in an interpreter without site-packages."""
 

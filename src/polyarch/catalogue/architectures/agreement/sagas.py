@@ -290,4 +290,5 @@ class Sagas(Architecture):
         return {"refunded": (await self._progress(x)).refunded}, [verdict]
 
     async def _progress(self, x: Any) -> Progress:
-        return await retry(x, lambda: x.at("coordinator-0", Coordinator).progress(), Failure)
+        progress: Progress = await retry(x, lambda: x.at("coordinator-0", Coordinator).progress(), Failure)
+        return progress

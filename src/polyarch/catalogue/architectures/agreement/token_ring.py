@@ -144,7 +144,7 @@ class Station(Participant):
             try:
                 await self.at(self.ring[(own + step) % len(self.ring)]).take(token)
                 break
-            except (Unreachable, Broken):
+            except Unreachable, Broken:
                 step += 1  # it is dead
             except Failure:
                 pass  # it may have the token: send it again, which does no harm

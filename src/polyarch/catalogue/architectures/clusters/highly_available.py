@@ -77,7 +77,7 @@ class AnyOf:
                 answer = await getattr(ports[server], operation)(*arguments)
                 self.avoided.pop(server, None)
                 return answer
-            except (Declined, BadArguments):
+            except Declined, BadArguments:
                 raise
             except Failure as failure:
                 failures.append(failure)

@@ -39,7 +39,7 @@ async def try_lost_one(me: HasLost, reunite: Callable[[str], Awaitable[None]]) -
         peer = me.random.choice(me.lost)
         try:
             await reunite(peer)
-        except (Unreachable, NotAMember):
+        except Unreachable, NotAMember:
             pass  # it has crashed, and will join again by itself
         except Failure:
             return  # still cut off, or not ready

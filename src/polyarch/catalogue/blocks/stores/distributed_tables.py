@@ -247,7 +247,7 @@ class DistributedTransaction(Transaction):
             if server in self._parts:
                 return await ask(self._parts[server])
             return await self._ask_first(server, ask)
-        except (Conflict, BadArguments):
+        except Conflict, BadArguments:
             raise
         except Failure as failure:
             self._of.is_silent(server)

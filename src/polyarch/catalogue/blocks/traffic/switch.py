@@ -272,7 +272,7 @@ class Switch(Http):
             to = self.to[backend] = self.at(backend, Http, timeout=self.backend_seconds)
         try:
             response = await to.http(request)
-        except (Unreachable, Timeout):
+        except Unreachable, Timeout:
             self.blame(backend)
             raise
         except Overloaded as refusal:

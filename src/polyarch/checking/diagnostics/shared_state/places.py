@@ -138,7 +138,7 @@ def _slot(slot: Any, owner: Any) -> Place:
     def read() -> tuple[Any, ...]:
         try:
             return (slot.__get__(owner),)
-        except (AttributeError, ValueError):  # it is empty
+        except AttributeError, ValueError:  # it is empty
             return ()
 
     return Place(read, lambda old: slot.__set__(owner, *old) if old else slot.__delete__(owner))

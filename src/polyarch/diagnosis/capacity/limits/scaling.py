@@ -66,7 +66,7 @@ class Scaling:
             judge_by_unchanged([self._wired(size) for size in self._sizes])
         try:
             found = self._rounds()
-        except (SessionError, ComponentError):
+        except SessionError, ComponentError:
             # On local, a program may admit only localhost, from where the wires connect.
             if not self._is_direct or self._own.engine or self._first_per_s is not None:
                 raise

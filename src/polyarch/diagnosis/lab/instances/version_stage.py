@@ -175,7 +175,7 @@ class VersionStage(MoveStage):
                 self._asked, self._stacks = order.process, []
                 try:
                     await self.send(x, Send(order.outcome.step, order.instance, held=order.call))
-                except (ComponentError, OSError):  # the finding stands without lines
+                except ComponentError, OSError:  # the finding stands without lines
                     return ()
                 lines = code.sources.waiting(service, self._stacks, idle)
         return code.telling(lines)

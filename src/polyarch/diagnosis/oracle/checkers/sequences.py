@@ -107,7 +107,7 @@ def withdrawn(before: Set[str], after: Set[str]) -> set[str]:
 def _parsed(text: str | None) -> Any:
     try:
         return json.loads(text or "null")
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
 
 

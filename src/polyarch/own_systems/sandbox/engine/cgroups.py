@@ -29,7 +29,7 @@ def usage_of(container: str) -> Usage | None:
             group = _group(f"{MOUNT}/memory", container)
             memory = int((group / "memory.usage_in_bytes").read_text())
             memory -= _field(group / "memory.stat", "total_inactive_file")
-    except (OSError, KeyError):
+    except OSError, KeyError:
         return None
     return Usage(cpu_s=seconds, memory_mb=memory / 2**20, pids=())
 

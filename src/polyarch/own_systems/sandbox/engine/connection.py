@@ -107,7 +107,7 @@ def _context() -> str:
             os.environ.get("DOCKER_CONTEXT")
             or json.loads((folder / "config.json").read_bytes())["currentContext"]
         )
-    except (OSError, ValueError, KeyError, TypeError):
+    except OSError, ValueError, KeyError, TypeError:
         return ""
     if not name or name == "default":
         return ""
@@ -115,7 +115,7 @@ def _context() -> str:
     file = folder / "contexts/meta" / hashlib.sha256(os.fsencode(str(name))).hexdigest() / "meta.json"
     try:
         return str(json.loads(file.read_bytes())["Endpoints"]["docker"]["Host"])
-    except (OSError, ValueError, KeyError, TypeError):
+    except OSError, ValueError, KeyError, TypeError:
         where = "DOCKER_CONTEXT" if os.environ.get("DOCKER_CONTEXT") else folder / "config.json"
         raise SessionError(
             f"{where}: unknown Docker context {name!r}; choose from those of docker context ls"

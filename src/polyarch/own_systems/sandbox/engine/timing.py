@@ -65,7 +65,7 @@ class Timing:
             return [f"its image is not for {platform.machine()}"]
         try:
             return await asyncio.to_thread(self._inspect_programs, self.containers[process])
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return ["its programs cannot be inspected"]
 
     def _inspect_programs(self, container: Container) -> list[str]:

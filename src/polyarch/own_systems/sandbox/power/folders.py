@@ -32,7 +32,7 @@ class Folder(NamedTuple):
         with contextlib.ExitStack() as stack:
             try:
                 top = stack.enter_context(found_at(self.root, self.path, kernel.IN_ROOT | kernel.NO_LINKS))
-            except (FileNotFoundError, NotADirectoryError):  # another mount hides it
+            except FileNotFoundError, NotADirectoryError:  # another mount hides it
                 return
             if os.path.isfile(top):
                 yield "", top

@@ -64,7 +64,7 @@ def from_har(document: dict[str, Any], notes: list[Note]) -> list[Template]:
             else:
                 seen[str(made)] = made
                 counts[str(made)] += 1
-        except (AttributeError, KeyError, TypeError, ValueError):
+        except AttributeError, KeyError, TypeError, ValueError:
             raise ValueError(
                 f"entry {number} of the recording is not a request with a method and a URL"
             ) from None

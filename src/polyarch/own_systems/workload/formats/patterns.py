@@ -23,7 +23,7 @@ def matching(pattern: str, shortest: int, longest: float) -> str | None:
             if shortest <= len(text := _Writer(more).text(tree)) <= longest:
                 return text
         text = _Writer(shortest - len(text)).text(tree)
-    except (re.error, LookupError, OverflowError, RecursionError):
+    except re.error, LookupError, OverflowError, RecursionError:
         return None
     text = text if pattern.endswith("$") else text.ljust(shortest, "x")
     return text if shortest <= len(text) <= longest else None

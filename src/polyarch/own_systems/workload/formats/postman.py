@@ -47,7 +47,7 @@ def from_postman(
         for file in environments:
             reader.overrides |= reader.defined(environment_in(file))
         found = list(reader.requests(document.get("collection", document), {}))
-    except (AttributeError, LookupError, TypeError):
+    except AttributeError, LookupError, TypeError:
         raise ValueError("this is not a valid Postman collection of version 2") from None
     spelt = [text for secret in reader.secrets for text in (secret, quote_plus(secret), _in_target(secret))]
     remember([str(request) for request, _ in found], named=[("secret", text) for text in spelt])

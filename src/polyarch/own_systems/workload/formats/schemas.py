@@ -193,7 +193,7 @@ class Values:
 
     def _array(self, schema: Schema, name: str, depth: int, nth: int | None) -> list[Any]:
         least, first = schema.get("minItems", 0), schema.get("prefixItems", [])
-        wanted = max(least, len(first), depth < 3 or nth is not None)
+        wanted: int = max(least, len(first), depth < 3 or nth is not None)
         made: list[Any] = []
         try:
             for at in range(min(wanted, schema.get("maxItems", wanted))):

@@ -42,7 +42,7 @@ def requests(source: str, folder: str | Path, notes: list[Note] | None = None) -
     path = Path(folder, source.strip())
     try:
         is_file = path.is_file()
-    except (OSError, ValueError):  # too long for a name
+    except OSError, ValueError:  # too long for a name
         is_file = False
     if not is_file:
         if re.fullmatch(r"[\w./-]+\.(json|ya?ml|har|log|txt|gz)", source.strip()):

@@ -43,7 +43,7 @@ async def send_message(place: str | int, message: Request) -> Response:
                 return await PROTOCOLS[message.method].send(message, reader, writer)
     except TimeoutError:
         raise Timeout("no complete answer in time") from None
-    except (OSError, EOFError):
+    except OSError, EOFError:
         raise Broken("the server closed the connection") from None
     except (ValueError, TypeError, LookupError) as error:
         raise BadArguments(f"{message.method}: {error}") from None

@@ -149,7 +149,7 @@ class Relay:
                 if is_static:
                     self._renewals.note(headers, asked.response.cookies)
                 return response
-        except (Failure, aiohttp.ClientError, OSError, ValueError):
+        except Failure, aiohttp.ClientError, OSError, ValueError:
             return web.Response(status=502, text="The application gave no answer.\n")
 
     async def _answer(

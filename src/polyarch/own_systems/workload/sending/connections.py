@@ -63,7 +63,7 @@ async def _once(request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType)
     while True:
         try:
             answer = await send(request)
-        except (aiohttp.ClientConnectionError, ConnectionError):
+        except aiohttp.ClientConnectionError, ConnectionError:
             if not (isinstance(request, Attempt) and request.may_be_repeated):
                 raise Broken("the server closed the connection") from None
         else:
@@ -192,7 +192,7 @@ class Door:
         try:
             async for message in streams.messages(self.client(headers["host"]), url, headers, request):
                 yield message
-        except (aiohttp.ClientError, OSError):
+        except aiohttp.ClientError, OSError:
             raise Broken("the server closed the connection") from None
 
     async def _attempt(self, request: Request, until: Until) -> Response:
@@ -218,9 +218,9 @@ class Door:
             if self.tls is None and re.search("status line|HTTP/", error.message):
                 raise failure_from_wire(NOT_HTTP, TCP_HINT, False) from None
             raise Broken(f"the answer cannot be read: {' '.join(error.message.split())[:100]}") from None
-        except (aiohttp.ClientPayloadError, aiohttp.http.HttpProcessingError):
+        except aiohttp.ClientPayloadError, aiohttp.http.HttpProcessingError:
             raise Broken("the answer is incomplete or damaged") from None
-        except (aiohttp.ClientError, OSError):
+        except aiohttp.ClientError, OSError:
             raise Broken("the server closed the connection") from None
         except ValueError as error:
             raise BadArguments(f"http: {error}") from None

@@ -169,7 +169,7 @@ def _json(_: Session, response: Response, path: str) -> str | None:
         value = json.loads(response.body)
         for key in re.findall(r"[^.\[\]]+", path.removeprefix("$")):
             value = value[int(key)] if isinstance(value, list) else value[key]
-    except (ValueError, LookupError, TypeError, RecursionError):
+    except ValueError, LookupError, TypeError, RecursionError:
         return None
     return value if value is None or isinstance(value, str) else json.dumps(value)
 

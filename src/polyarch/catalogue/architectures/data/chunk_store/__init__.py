@@ -63,7 +63,7 @@ class ChunkServer(Node):
         value = self.disk.get(f"chunk {id}", str | int | None, None)  # type: ignore[arg-type]
         if value is None:
             raise Refused(f"{self.address} has no chunk {id}")
-        return value  # type: ignore[no-any-return]
+        return value
 
 
 class Master(Node):

@@ -104,7 +104,8 @@ class Swarm(Architecture):
         }  # fmt: skip
         system.role("tracker", tracker)
         # With few neighbours the origin would fill their links, and not its own.
-        origin = SwarmPeer(at_once=16, is_origin=True, **common | {"neighbours": 5 * self.neighbours})
+        wider: dict[str, Any] = common | {"neighbours": 5 * self.neighbours}
+        origin = SwarmPeer(at_once=16, is_origin=True, **wider)
         system.role("origin", origin, **ORIGIN)
         peer = SwarmPeer(
             selfish=self.selfish, strategic=self.strategic, deficit=self.deficit, stay=self.stay,

@@ -66,7 +66,7 @@ class Certificate(Record, array_like=True):
         """``Forged`` unless the authority with this public key has signed it."""
         try:
             VerifyKey(authority).verify(_claim(self.address, self.public), self.signature)
-        except (CryptoError, ValueError, TypeError):
+        except CryptoError, ValueError, TypeError:
             raise Forged(f"the authority has not signed the certificate of {self.address}") from None
 
 
@@ -140,7 +140,7 @@ def agree_called(secret: bytes, fresh: bytes, mine: Hello, other: Hello) -> Keys
 def _shared(secret: bytes, public: bytes) -> bytes:
     try:
         return crypto_scalarmult(secret, public)
-    except (CryptoError, ValueError, TypeError, RuntimeError):
+    except CryptoError, ValueError, TypeError, RuntimeError:
         raise Forged("invalid public key") from None
 
 
@@ -171,7 +171,7 @@ class Keys:
         try:
             nonce = envelope.number.to_bytes(12, "big")
             return crypto_aead_chacha20poly1305_ietf_decrypt(envelope.box, self.session + kind, nonce, key)
-        except (CryptoError, OverflowError, ValueError, TypeError):
+        except CryptoError, OverflowError, ValueError, TypeError:
             raise Forged("the seal is broken") from None
 
 

@@ -63,6 +63,6 @@ def _row(name: str, change: Change) -> ChangedRow:
 def _cells(row: str | None) -> dict[str, object]:
     try:
         value = json.loads(row or "{}")
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return {}
     return value if isinstance(value, dict) else {"": value}
