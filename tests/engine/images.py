@@ -89,7 +89,8 @@ def image(client, name, *, programs=(), trees=(), files=(), texts=None, links=No
         *(path for path in below if not re.search(r"/(test|site-packages|config-[^/]*)/|\.opt-", path)),
     ]
     loaded = [*programs, *(path for path in inner if path.endswith(".so"))]
-    files = {busybox, *programs, *inner, *(libraries(loaded) if loaded else ())}
+    needed = {*libraries(loaded), "/etc/ld.so.cache"} if loaded else ()  # some lie outside the usual folders
+    files = {busybox, *programs, *inner, *needed}
     applets = subprocess.run([busybox, "--list"], capture_output=True, text=True).stdout.split()
     buffer = io.BytesIO()
     with tarfile.open(fileobj=buffer, mode="w", dereference=True) as archive:
@@ -187,7 +188,7 @@ def make_for_exports(client):
     files = [os.path.normpath(file.locate()) for name in names.split() for file in metadata.files(name)]
     image(
         client, f"python:3.{sys.version_info.minor}-slim", programs=[python],
-        trees=[sysconfig.get_path("stdlib")], files=filter(os.path.exists, files),
+        trees=[os.path.realpath(sysconfig.get_path("stdlib"))], files=filter(os.path.exists, files),
         links={"/bin/python": python},
         texts={"/bin/pip": '#!/bin/sh\nexec python -m pip --disable-pip-version-check "$@" --no-index\n'},
         changes=[f"ENV PYTHONPATH={packages}"],

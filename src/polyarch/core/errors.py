@@ -125,7 +125,7 @@ def _received(kinds: tuple[type[Failure], ...], definite: bool) -> type[Failure]
 def failure_from_wire(code: str, detail: str, definite: bool) -> Failure:
     """Rebuild a failure from a message.  If this process does not know its class (a service's own subclass of
     ``Refused``), it keeps its kind, code and text."""
-    kinds: Any = Failure._by_code.get(code, ())  # mypy takes a class with __hash__ for unhashable
+    kinds: Any = Failure._by_code.get(code, ())  # mypy does not see that classes are hashable
     kind = _received(kinds, definite)
     failure = kind.__new__(kind, detail)  # a subclass may have an __init__ of its own
     failure.detail = detail

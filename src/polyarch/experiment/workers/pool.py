@@ -29,7 +29,7 @@ Pipe = Any
 
 def cores() -> int:
     """The number of processes that can compute in parallel."""
-    return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+    return os.process_cpu_count() or 1
 
 
 def can_fork() -> bool:

@@ -31,6 +31,7 @@ for module, beginnings in (
 ):
     for name in [name for name in vars(module) if name.startswith(tuple(beginnings.split()))]:
         delattr(module, name)
+os.process_cpu_count = os.cpu_count  # as Python defines it where there is no sched_getaffinity
 look_up, start = ctypes.CDLL.__getitem__, subprocess.Popen.__init__
 
 
