@@ -18,6 +18,7 @@ from polyarch.own_systems.clock.services import IN_A_CONTAINER
 from polyarch.own_systems.description import Inspection, Service, Volume
 from polyarch.own_systems.logs import cause_in, has_given_up
 from polyarch.own_systems.products.configuration import files_named_by
+from polyarch.own_systems.sandbox.engine import streams
 from polyarch.own_systems.sandbox.engine.derive import Member
 from polyarch.own_systems.sandbox.engine.held import Activity, Attachment
 from polyarch.own_systems.sandbox.engine.hub_client import HubClient
@@ -105,6 +106,7 @@ class Container:
         output = await asyncio.to_thread(self.client.exec_start, made, stream=True)
         with contextlib.closing(output), open(log, "ab", buffering=0) as file:
             await asyncio.to_thread(file.writelines, output)
+        streams.close(output)
         while (found := await asyncio.to_thread(self.client.exec_inspect, made))["Running"]:
             await asyncio.sleep(0.1)
         return int(found["ExitCode"])

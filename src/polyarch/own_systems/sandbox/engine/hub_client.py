@@ -20,6 +20,7 @@ from polyarch.own_systems.sandbox.engine import cgroups
 from polyarch.own_systems.sandbox.engine.derive import SHARED, outside_addresses
 from polyarch.own_systems.sandbox.engine.hub import DOORS, PROBE
 from polyarch.own_systems.sandbox.engine.own_image import HUB
+from polyarch.own_systems.sandbox.engine.streams import attach
 from polyarch.own_systems.sandbox.engine.sweeper import LABEL
 from polyarch.own_systems.sandbox.engine.tunnel import Tunnel
 from polyarch.own_systems.sandbox.messages import CLIENT
@@ -92,7 +93,7 @@ class HubClient(Commander):
         """Start the container; returns the stream of its standard input and output."""
         # Podman would take some bytes of a command for the keys that detach a terminal.
         streams = {"stdin": 1, "stdout": 1, "stderr": 1, "stream": 1, "detachKeys": ""}
-        stream = self.client.attach_socket(self.container, streams)
+        stream = attach(self.client, self.container, streams, self)
         self.client.start(self.container)
         return stream
 

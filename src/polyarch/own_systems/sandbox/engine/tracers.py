@@ -10,6 +10,7 @@ from typing import Any
 
 from polyarch.own_systems.sandbox.engine.container import Container
 from polyarch.own_systems.sandbox.engine.derive import Run
+from polyarch.own_systems.sandbox.engine.streams import attach
 from polyarch.own_systems.sandbox.engine.sweeper import BORROWS, LABEL
 
 _TRACER = ("python", "-S", "-B", "-P", "-m", "polyarch.own_systems.transactions.tracer", "1", "/scratch")
@@ -53,7 +54,7 @@ class Tracers:
             labels={LABEL: run.name, BORROWS: ""}, host_config=options,
         )["Id"]  # fmt: skip
         client.start(helper)
-        self._streams[process] = client.attach_socket(helper, {"stdin": 1, "stdout": 1, "stream": 1})
+        self._streams[process] = attach(client, helper, {"stdin": 1, "stdout": 1, "stream": 1}, self)
 
     def _exchange(self, process: str, order: Mapping[str, Any]) -> Any:
         """Empty if no tracer runs."""

@@ -14,6 +14,7 @@ from polyarch.own_systems.sandbox.engine.connection import reason_of
 from polyarch.own_systems.sandbox.engine.container import Container
 from polyarch.own_systems.sandbox.engine.derive import SHARED, Run
 from polyarch.own_systems.sandbox.engine.ownership import is_real
+from polyarch.own_systems.sandbox.engine.streams import attach
 from polyarch.own_systems.sandbox.engine.sweeper import BORROWS, LABEL
 
 _PYTHON = ("python", "-S", "-B", "-P", "-m")
@@ -55,7 +56,7 @@ class Written:
             folders[outer] = folder._replace(skipped=inner)
         self.folders = [*folders.values()]
         self.helper = self._start(_FILES, mounts=mounts, network_mode="none", cap_add=["LEASE"])
-        self.stream = client.attach_socket(self.helper, {"stdin": 1, "stdout": 1, "stream": 1})
+        self.stream = attach(client, self.helper, {"stdin": 1, "stdout": 1, "stream": 1}, self)
 
     def _start(self, command: Sequence[str], **options: object) -> str:
         made = self.client.create_container(
