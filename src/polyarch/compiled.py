@@ -68,7 +68,8 @@ class Finder:
         return sys.modules[unit]
 
     def exec_module(self, module: ModuleType) -> None:
-        """Nothing to do: the module has already run."""
+        """The module has already run.  Tracebacks expect the loader that its new ``__spec__`` names."""
+        module.__loader__ = self  # type: ignore[assignment]
 
 
 def kernel() -> str:

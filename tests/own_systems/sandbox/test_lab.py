@@ -305,7 +305,8 @@ def test_all_processes_of_a_service_end_with_it(here: Here, odd: Lab) -> None:
 @pytest.mark.usefixtures("namespaces")
 def test_a_service_that_lacks_a_package_says_where_it_belongs(here: Here) -> None:
     lab = here.open("bare", script("bare", "import not_installed"))
-    with pytest.raises(ComponentError, match=r"'not_installed'; local programs need their packages in"):
+    advice = r"'not_installed'(\. Site initialization .*\?)?; local programs need their packages in"
+    with pytest.raises(ComponentError, match=advice):  # under -S, Python 3.15 adds a hint of its own
         here.run(lab.start("bare-0"))
 
 
