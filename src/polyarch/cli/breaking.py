@@ -71,7 +71,7 @@ def break_(
     ] = None,
     all: Annotated[bool, Option(help="Also try outages and deployments, under load.", negative=())] = False,
     on: Annotated[
-        Literal["docker", "local"] | None,
+        Literal["local", "docker"] | None,
         Option(help="Where the private copy runs.  [default: in containers, if an engine answers]"),
     ] = None,
     resend: options.Resend = False,

@@ -78,7 +78,7 @@ class Use:
     )
     tests: Annotated[str | None, Option(help="Measure what this command sends to $POLYARCH_URL.")] = None
     mix: Annotated[str | None, Option(help="An access log with the shares of the requests.")] = None
-    on: Annotated[Literal["docker", "local"] | None, Option(help="Where the private copy runs.")] = None
+    on: Annotated[Literal["local", "docker"] | None, Option(help="Where the private copy runs.")] = None
     resend: options.Resend = False
     time_limit: Annotated[
         str | None, Option(help="Answer within this time, and say what is unmeasured.  [default: 30min]")

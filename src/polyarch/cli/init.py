@@ -39,7 +39,7 @@ def init_(
     ] = None,
     ask: Annotated[Path | None, Option(help="Take the recording from this HAR file.")] = None,
     on: Annotated[
-        Literal["docker", "local"] | None,
+        Literal["local", "docker"] | None,
         Option(help="Where the private copy runs.  [default: in its containers, if it can]"),
     ] = None,
     front: Annotated[str | None, Option(help="The service that users talk to.")] = None,

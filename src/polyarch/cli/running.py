@@ -240,7 +240,7 @@ def export_(
     ] = None,
     force: Annotated[bool, Option(help="Overwrite existing files.", negative=())] = False,
     on: Annotated[
-        Literal["docker", "local"] | None,
+        Literal["local", "docker"] | None,
         Option(help="Your own system: where it is measured.  [default: in its containers, if it can be]"),
     ] = None,
     json: options.Json = None,
