@@ -96,14 +96,15 @@ class Machine:
             found.update([arriving.result()])
         ended.cancel()
         self = cls(process, found["qmp"])
-        self._listening = asyncio.create_task(self._listen(found["told"][0]))
+        self._listening = asyncio.create_task(self._listen(*found["told"]))
         await self._reader.readline()  # its greeting
         await self.ask("qmp_capabilities")
         return self
 
-    async def _listen(self, reader: asyncio.StreamReader) -> None:
+    async def _listen(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """Python closes a connection as soon as nothing refers to its writer."""
         clock = asyncio.get_running_loop().time
-        with contextlib.suppress(asyncio.IncompleteReadError, ConnectionError):
+        with contextlib.closing(writer), contextlib.suppress(asyncio.IncompleteReadError, ConnectionError):
             while True:
                 number = await reader.readexactly(4)
                 self.told.append((clock(), int.from_bytes(number, "little")))

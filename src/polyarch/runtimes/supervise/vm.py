@@ -90,6 +90,9 @@ def machine(
             add(f"/drivers/{driver.name}", stat.S_IFREG | 0o644, driver.read_bytes())
         for source in files:
             add(f"/given{source}", stat.S_IFREG | 0o600, source.read_bytes())
+        if (home := os.path.realpath(sys.base_prefix)) != sys.base_prefix:  # modules have both names
+            add(home, stat.S_IFDIR | 0o755, b"")
+            add(sys.base_prefix, stat.S_IFLNK | 0o777, os.fsencode(home))
         for path in [python, *json.loads(told.stdout)]:
             if os.path.isfile(path):
                 about = os.stat(path)
