@@ -17,6 +17,8 @@ from pathlib import Path
 import psutil
 import pytest
 
+from polyarch.catalogue.components.libtorrent import python_with_libtorrent
+
 ROOT = Path(__file__).parents[2]
 STORED = ROOT / "tests/releases/stored"
 SECONDS = float(os.environ.get("POLYARCH_DOCS_SECONDS", 4))
@@ -135,6 +137,9 @@ def test_the_commands_of_a_page_run(page, text, folder):
             name for name in needs if not shutil.which(name, path=f"{os.environ['PATH']}:/usr/sbin")
         ]:
             missing.update(absent)
+            continue
+        if "libtorrent" in command and not python_with_libtorrent():
+            missing.add("libtorrent")
             continue
         if new := re.fullmatch(r"polyarch new example (\w+)", command):
             shutil.rmtree(folder / new[1], ignore_errors=True)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import importlib.util
 import subprocess
 import sys
 import time
@@ -23,6 +22,7 @@ from polyarch.catalogue.architectures.hybrid.swarm.torrents import (
     from_bits,
     to_bits,
 )
+from polyarch.catalogue.components.libtorrent import LibtorrentClient, python_with_libtorrent
 from polyarch.core import Bulk, Http, Request, Response
 from polyarch.core.control import Experimenter
 from polyarch.runtimes.sim.session import SimSession
@@ -30,7 +30,7 @@ from polyarch.runtimes.sim.session import SimSession
 SHAPE = {"nodes": 4, "size": 4, "pieces": 16}
 live = [
     pytest.mark.local,
-    pytest.mark.skipif(importlib.util.find_spec("libtorrent") is None, reason="libtorrent is not installed"),
+    pytest.mark.skipif(not python_with_libtorrent(), reason="libtorrent is not installed"),
 ]
 
 
@@ -117,8 +117,6 @@ class TestLibtorrent:
         assert given["libtorrent-0"] + given["libtorrent-1"] > 0
 
     def test_any_client_can_open_the_torrent_of_a_swarm_that_is_served(self, tmp_path: Path) -> None:
-        import libtorrent
-
         command = ["run", "swarm", "files", "--serve", "--nodes=1", "--size=1", "--pieces=4"]
         with subprocess.Popen(
             [sys.executable, "-m", "polyarch", *command], cwd=tmp_path, stdout=subprocess.PIPE, text=True
@@ -127,13 +125,12 @@ class TestLibtorrent:
             try:
                 assert any("was written" in line for line in served.stdout)
                 (torrent,) = tmp_path.glob("*.torrent")
-                session = libtorrent.session({"listen_interfaces": "127.0.0.1:0"})
-                what = libtorrent.load_torrent_buffer(torrent.read_bytes())
-                what.save_path = str(tmp_path)
-                download = session.add_torrent(what)
-                end = time.monotonic() + 60
-                while not download.status().is_seeding and time.monotonic() < end:
-                    time.sleep(0.05)
-                assert download.status().is_seeding
+                client = LibtorrentClient("127.0.0.1", tmp_path, None)
+                with client.process:
+                    client.open(torrent.read_bytes())
+                    end = time.monotonic() + 60
+                    while not client.complete and time.monotonic() < end:
+                        time.sleep(0.05)
+                    assert client.complete
             finally:
                 served.terminate()

@@ -180,7 +180,7 @@ class SQLite(Attachable, DeclaredTables):
 
 
 class Libtorrent(Attachable):
-    """libtorrent, a third-party BitTorrent client, in the process of its node; not available in a
+    """libtorrent, a third-party BitTorrent client, in a process beside its node; not available in a
     simulation."""
 
     def attach(self, env: Env) -> None:
