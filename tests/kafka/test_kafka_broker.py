@@ -243,7 +243,8 @@ producer = kafka.Producer(common | settings | {"linger.ms": 300})
 if codec == "transaction":
     producer.init_transactions()
     producer.begin_transaction()
-producer.list_topics(topic)
+while not producer.list_topics(topic).topics[topic].partitions:  # or the records may not share a batch
+    pass
 order = b'{"price": 1.10, "note": "%b"}' % (b"tea " * 99)
 producer.produce(topic, order, b"\\xff", headers={"a": b"1", "b": None})
 producer.produce(topic, b"\\0\\x80 plain")

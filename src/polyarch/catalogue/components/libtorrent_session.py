@@ -23,12 +23,12 @@ _QUIET = dict.fromkeys(
     ),
     False,
 )
-"""It finds peers only through the tracker, and uses TCP."""
+"""A session finds peers only through the tracker, and uses TCP."""
 _PLAIN = 2
 
 
 class Session:
-    """Its threads end with the process."""
+    """A session, whose threads end with the process."""
 
     def __init__(self, host: str, folder: Path, rate: int) -> None:
         libtorrent: Any = import_module("libtorrent")
