@@ -26,10 +26,10 @@ def shared_run(copies, in_a_further_copy=lambda: (), more=()):
 
     def steps(share):
         yield Remark(str(share.number))
+        while copies > 1 and len({*share._owners().values()}) < 2:  # or one that fails could take all groups
+            time.sleep(0.01)
         if share.number:
             yield from in_a_further_copy()
-        while copies > 1 and len({*share._owners().values()}) < 2:
-            time.sleep(0.01)
         return Finished("it works")
 
     def engine_of(share):
