@@ -352,3 +352,79 @@ class Wiki(Club):
 
 def test_a_write_to_a_file_counts_beside_a_database():
     assert writes_of(explored(Wiki())) == ["POST /save"]
+
+
+class Surveys(Club):
+    """Each survey has its own questions, and all store their answers alike."""
+
+    def __init__(self, *surveys, closed=0):
+        super().__init__()
+        self.surveys, self.closed = dict(enumerate(surveys, 1)), closed
+
+    def respond(self, request):
+        number = int(re.sub(r"\D", "", request.target) or 0)
+        if request.method == "GET":
+            return Response(200, self.page(number).encode(), "text/html")
+        if number == self.closed:
+            return Response(403)
+        self.db.execute("INSERT INTO fines (amount) VALUES (?)", [number])
+        return Response(303, headers={"location": "/"})
+
+    def page(self, number):
+        if number:
+            return self.form(number)
+        return "".join(f"<a href=/survey/{number}/>Answer</a>" for number in self.surveys)
+
+    def form(self, number):
+        fields = "".join(f"<input name={field}>" for field in self.surveys[number])
+        return f"<form method=post action=/survey/{number}/>{fields}</form>"
+
+
+class SurveysOnOnePage(Surveys):
+    def page(self, number):
+        return "".join(map(self.form, self.surveys))
+
+
+NUMBERED = ["question_1", "question_2"], ["question_3"], ["question_4", "question_5"]
+NAMED = ["town"], ["bird"], ["weather"]
+TICKED = ["town"], ["town", "'rain' type=checkbox"], ["town", "'snow' type=checkbox"]
+
+
+@pytest.mark.parametrize("site", [Surveys, SurveysOnOnePage])
+@pytest.mark.parametrize("surveys", [NUMBERED, NAMED, TICKED])
+def test_each_form_of_a_route_is_sent(site, surveys):
+    found = explored(site(*surveys))
+    assert sorted(writes_of(found)) == ["POST /survey/1/", "POST /survey/2/", "POST /survey/3/"]
+    assert not found.missed
+
+
+def test_one_form_of_a_route_does_not_hide_the_refusal_of_another():
+    found = explored(Surveys(*NUMBERED, closed=2))
+    assert found.missed == {"POST /survey/*/ with question_3": "it was refused with 403"}
+
+
+@pytest.mark.parametrize("site", [Surveys, SurveysOnOnePage])
+def test_the_forms_of_a_route_beyond_the_bound_are_not_reached(site):
+    found = explored(site(*([f"question_{number}"] for number in range(30))))
+    assert len(writes_of(found)) == 6
+    assert found.missed == {"POST /survey/*/ with other fields": "only 6 forms of its kind are tried"}
+
+
+def test_pages_with_the_same_form_are_not_all_read():
+    found = explored(copy := Surveys(*[["town"]] * 30))
+    assert (len(writes_of(found)), found.missed) == (1, {})
+    assert len({line for line in copy.sent if line.startswith("GET /survey/")}) <= 4
+
+
+class GrowingSurvey(Surveys):
+    """Each answer adds a row to its form."""
+
+    def form(self, number):
+        rows = self.db.execute("SELECT count(*) FROM fines").fetchone()[0]
+        self.surveys[number] = [f"row-{row}" for row in range(rows + 1)]
+        return super().form(number)
+
+
+def test_a_form_that_gains_rows_is_still_the_same():
+    found = explored(GrowingSurvey([]))
+    assert (writes_of(found), found.missed) == (["POST /survey/1/"], {})

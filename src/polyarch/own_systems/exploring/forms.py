@@ -90,9 +90,19 @@ class Form:
 
     @property
     def key(self) -> tuple[str, ...]:
-        """What the same form has in common on all pages."""
+        """What the same form has in common on all pages, whichever rows it lists."""
         visible = (field for field in self.fields if field.kind not in ("hidden", "checkbox"))
         return self.name, *sorted({re.sub(r"\d+", "", field.name) for field in visible})
+
+    @property
+    def field_names(self) -> set[str]:
+        """Those of the fields that a person sees."""
+        return {field.name for field in self.fields if field.kind != "hidden"}
+
+    @property
+    def signature(self) -> tuple[str, ...]:
+        """What tells it from other forms with its key, such as surveys with numbered questions."""
+        return self.name, *sorted(self.field_names)
 
     @property
     def words(self) -> str:
@@ -127,7 +137,7 @@ def forms_in(root: Element, page: str) -> list[Form]:
     for element in root.iter("form"):
         attached = [control for control in outside if control.get("form") == element.get("id")]
         for form in _variants(element, attached, labels, page):
-            found.setdefault(form.key, form)
+            found.setdefault(form.signature, form)
     return [*found.values()]
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from polyarch.own_systems.exploring import hints
 from polyarch.own_systems.exploring.addresses import are_alike, has_a_token, route_of
@@ -20,12 +20,17 @@ _ROUNDS = 3
 _PAGES_PER_WRITE = 4
 _PER_ROUTE, _QUERIES_PER_PATH = 2, 4
 """Pages of one route that are read, and different queries of one path."""
+_VARIANTS = 6
+"""Forms with one key that are tried, and pages that are read of a route whose forms vary."""
+_TOO_MANY = f"only {_VARIANTS} forms of its kind are tried"
 _TRIES, _MORE_TRIES = 4, 7
 """For a form, and for one that may write a table that nothing has written yet."""
 _MOST_REPEATS = 8
 """Writes that the second person makes too."""
 _KEPT_PAGES = 5
 """Pages that stay in the journey although they lead to no write, so that a load has reads."""
+_NAMED = 3
+"""Fields by which a form that was not reached is named."""
 
 _Key = tuple[str, ...]
 
@@ -37,15 +42,22 @@ class Site:
         self.trail, self.entrance = trail, entrance
         self.person = trail.people[0]
         self.forms: dict[_Key, Form] = {}
-        """Each on the latest page that had it, so that the newest thing is the one that gets deleted."""
+        """By signature, each on the latest page that had it, so that the newest thing gets deleted."""
         self.documents: list[str] = []
         """Links that may lead to an OpenAPI document."""
         self._targets = defaultdict[str, list[str]](list)
         """By route, the pages that were read or are waiting."""
         self._waiting: list[str] = []
+        self._unread = defaultdict[str, dict[str, None]](dict)
+        """By route, the pages for which there was no room."""
+        self._varying: dict[str, str] = {}
+        """The routes whose pages differ in the fields of a form, each with the name of that form."""
         self._found_on: dict[str, str] = {}
         self._tried: set[_Key] = set()
         self._done: set[_Key] = set()
+        self._kept: set[str] = set()
+        """The names of the forms that the journey sends."""
+        self._problems: dict[_Key, str] = {}
         self._last_forms: set[_Key] = set()
         """The forms that have turned out to delete, or to spoil the site."""
         self._last_links: dict[str, str] = {}
@@ -77,12 +89,25 @@ class Site:
                 await self._visit(self._last_links[route])
                 await self._delete_below(_depth(route))
         await self._delete_below((0, 0))
-        for key, form in self.forms.items():
-            if key not in self._tried:
-                self.trail.missed.setdefault(form.name, OUT_OF_BOUNDS)
-        for name, *_ in self._done:
-            self.trail.missed.pop(name, None)
-            self.trail.missed.pop(name.split()[1], None)  # a script sends it too
+        self._list_what_was_missed()
+
+    def _list_what_was_missed(self) -> None:
+        """If another form of its name has worked, a form is listed with its fields."""
+        missed, sent = self.trail.missed, {name for name, *_ in self._done}
+        for name in sent:
+            missed.pop(name, None)
+            missed.pop(name.split()[1], None)  # a script sends it too
+        for form in self._open_forms():
+            self._problems.setdefault(form.signature, OUT_OF_BOUNDS)
+        for signature, problem in self._problems.items():
+            name, *fields = signature
+            if name not in sent:
+                missed.setdefault(name, problem)
+            elif signature not in self._done:
+                missed[f"{name} with {_some(fields)}"] = problem
+        for route, name in self._varying.items():
+            if self._unread[route]:
+                missed[f"{name} with other fields"] = _TOO_MANY
 
     async def _delete_below(self, depth: tuple[int, int]) -> None:
         """Send the forms that are at least so deep.  One deletion may bring up further forms."""
@@ -111,7 +136,7 @@ class Site:
         return [form for key, form in self.forms.items() if key not in self._tried]
 
     def _is_last(self, form: Form) -> bool:
-        return form.key in self._last_forms or bool(form.passwords) or _ends(form)
+        return form.signature in self._last_forms or bool(form.passwords) or _ends(form)
 
     def _turn_of_a_page(self, target: str, promising: set[str]) -> tuple[object, ...]:
         """New routes come first, and among those the least known part of the site."""
@@ -157,10 +182,26 @@ class Site:
             if hints.LOCKS_OUT.search(form.words) or hints.STOPS_THE_SERVER.search(form.words):
                 self.trail.missed[form.name] = LOCKS_OUT
             elif not (form.is_login or hints.LOGS_OUT.search(form.words) or self._is_a_sign_up(form)):
-                self.forms[form.key] = form
+                self._note_form(form, page)
         for target in page.scripted_writes():
             self.trail.missed.setdefault(route_of(target), SCRIPTED)
         self._add_links(page.links(), page.target, is_result=is_result)
+
+    def _note_form(self, form: Form, page: Page) -> None:
+        if form.signature in self.forms:
+            self.forms[form.signature] = form
+            return
+        namesakes = [known for known in self.forms.values() if known.name == form.name]
+        if any(_has_become(known, form, page) for known in namesakes):
+            return
+        if sum(known.key == form.key for known in namesakes) >= _VARIANTS:
+            self.trail.missed[f"{form.name} with other fields"] = _TOO_MANY
+            return
+        self.forms[form.signature] = form
+        route = route_of(form.page)
+        if any(known.page != form.page and route_of(known.page) == route for known in namesakes):
+            self._varying[route] = form.name
+            self._add_links(self._unread.pop(route, ()), "", is_result=False)
 
     def _is_a_sign_up(self, form: Form) -> bool:
         return any(form.key == known.key for known in self.entrance.sign_ups)
@@ -181,9 +222,14 @@ class Site:
             elif self._has_room_for(target, route, is_result=is_result):
                 self._targets[route].append(target)
                 self._waiting.append(target)
+                self._unread[route].pop(target, None)
+            elif target not in self._targets.get(route, ()):
+                self._unread[route][target] = None
 
     def _has_room_for(self, target: str, route: str, *, is_result: bool) -> bool:
         known = self._targets.get(route, [])
+        if route in self._varying:
+            return target not in known and len(known) < _VARIANTS
         if "?" not in route:
             return target not in known and len(known) < _PER_ROUTE * (1 + is_result)
         path = route.partition("?")[0]
@@ -193,35 +239,39 @@ class Site:
     # -- writing ------------------------------------------------------------------------------------------
 
     async def _write(self, known: Form) -> None:
-        trail = self.trail
-        self._tried.add(known.key)
-        if any(known.key[1:] == done[1:] and are_alike(known.name, done[0]) for done in self._done):
+        trail, signature = self.trail, known.signature
+        self._tried.add(signature)
+        if any(signature[1:] == done[1:] and are_alike(known.name, done[0]) for done in self._done):
             return  # the same form, for a thing with a name that the explorer has not chosen
         start = await trail.here()
         outcome, problem = await self._submit(self.person, known)
         if outcome is None or problem:
-            trail.missed[known.name] = problem
+            trail.missed[known.name] = self._problems[signature] = problem
             await trail.back_to(start)
-        elif not trail.is_new(outcome):  # another button has done the same
-            self._done.add(known.key)
+            return
+        is_new = trail.is_new(outcome)
+        is_another_form = known.name in self._kept and not outcome.removes
+        if not (is_new or is_another_form):  # another button has done the same
+            self._done.add(signature)
             await trail.back_to(start)
         elif await self._keep(start, outcome):
-            self._done.add(known.key)
+            self._done.add(signature)
+            self._kept.add(known.name)
             self._note(outcome.page, is_result=True)
             self._add_links([outcome.page.target, known.page], "", is_result=True)
-            if outcome.work and not self._is_ending:
+            if is_new and outcome.work and not self._is_ending:
                 await self._repeat(known, outcome, start)
         elif self._is_ending:
-            trail.missed[known.name] = LOCKS_OUT
+            trail.missed[known.name] = self._problems[signature] = LOCKS_OUT
         else:
-            self._last_forms.add(known.key)
-            self._tried.remove(known.key)
+            self._last_forms.add(signature)
+            self._tried.remove(signature)
 
     async def _submit(self, person: Person, known: Form) -> tuple[Outcome | None, str]:
         """Open the form's page anew, so that the journey has the source of its tokens."""
         trail = self.trail
         page = (await self._open(person, known.page)).page
-        form = next((form for form in page.forms if form.key == known.key), None)
+        form = _found_again(known, page)
         if form is None:
             return None, "its page no longer had the form"
         is_promising = person is self.person and hints.stems_of(form.name) & trail.untouched_words()
@@ -253,8 +303,7 @@ class Site:
         return form is not None
 
     async def _form_for(self, person: Person, known: Form) -> Form | None:
-        page = (await self._open(person, known.page)).page
-        return next((form for form in page.forms if form.key == known.key), None)
+        return _found_again(known, (await self._open(person, known.page)).page)
 
     async def _repeat_from_an_old_page(self, second: Person, known: Form, before: Point) -> None:
         """A page may stop offering the last seat.  So the second person opens it before the first writes."""
@@ -308,6 +357,24 @@ class Site:
         if not self._home:
             self._language = page.language
         return page.status, page.language, page.asks_for_a_login
+
+
+def _found_again(known: Form, page: Page) -> Form | None:
+    """The form on a later reading of its page, where it may list other rows."""
+    alike = (form for form in page.forms if form.key == known.key)
+    return max(alike, key=lambda form: form.signature == known.signature, default=None)
+
+
+def _has_become(known: Form, form: Form, page: Page) -> bool:
+    """Whether the page's form is a known one that has only gained or lost rows."""
+    are_nested = known.field_names < form.field_names or known.field_names > form.field_names
+    return are_nested and known.page == form.page and _found_again(known, page) is form
+
+
+def _some(fields: Sequence[str]) -> str:
+    if len(fields) > _NAMED:
+        return f"{', '.join(fields[:_NAMED])} and more"
+    return ", ".join(fields) or "no field"
 
 
 def _turn_of_a_form(form: Form, promising: set[str]) -> tuple[object, ...]:
