@@ -78,7 +78,7 @@ def test_a_page_that_meets_the_seal_is_not_blamed_on_the_experiment():
     system = shown(lambda *_: None)
     page = system.show("GET /rates")
     system.serve, system.visitor.stopped_gap.return_value = lambda *_: 500, "it was kept from a host"
-    assert asyncio.run(system.origin._go_on(system, Observation(), [page])) == Observation()
+    assert asyncio.run(system.origin._go_on(system, Observation(), [], [page])) == Observation()
 
 
 def test_a_wait_that_the_time_limit_cuts_short_gives_neither_a_finding_nor_an_ok(monkeypatch):
@@ -265,7 +265,7 @@ def test_a_wrong_substitute_does_not_make_a_later_step_fail():
     system = PaperSystem(serve)
     later = [system.show("GET /form"), system.show("POST /save", {"csrf": "valid-token"})]
     system.memory["shown"] = "something-else"
-    assert asyncio.run(system.origin._go_on(system, Observation(), later)).pages[1].status == 200
+    assert asyncio.run(system.origin._go_on(system, Observation(), [], later)).pages[1].status == 200
 
 
 def test_a_quick_run_ends_a_request_between_a_file_and_its_row():

@@ -109,6 +109,8 @@ class Page(Record, frozen=True, omit_defaults=True):
     """Where each element or object begins and ends among the words, as an ``array`` of the type ``I``."""
     age: float = 0.0
     """The seconds since the journey began."""
+    is_out_of_reach: bool = False
+    """Whether nobody could ask for it, for lack of its link.  It then has no answer."""
 
 
 class Recovery(Record, frozen=True, omit_defaults=True):

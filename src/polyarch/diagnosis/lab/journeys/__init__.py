@@ -3,4 +3,5 @@
 ``watching`` marks the stores before each request that is ``shown``, whether people send it or ``playing``
 does.  ``selection`` takes one write of each kind, and ``safety`` keeps back those that reach beyond the run.
 ``rewinding`` puts the stores back before each experiment, ``controls`` decides whether that can be trusted,
-and ``health`` keeps the requests working.  A ``mirror`` repeats the journey in a further copy."""
+and ``health`` keeps the requests working.  ``links`` tells what people can still ask for after a fault.
+A ``mirror`` repeats the journey in a further copy."""

@@ -14,6 +14,7 @@ from polyarch.core import Done, Failure, Operation, Response
 from polyarch.core import Request as HttpRequest
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.lab.journeys.health import Health
+from polyarch.diagnosis.lab.journeys.links import Links
 from polyarch.diagnosis.lab.journeys.read_backs import Reader
 from polyarch.diagnosis.lab.journeys.selection import changes_the_schema, is_lasting_write
 from polyarch.diagnosis.lab.journeys.shown import Reset, Shown, State
@@ -27,7 +28,7 @@ from polyarch.diagnosis.lab.runner.stage import Stage
 from polyarch.diagnosis.lab.subject import awaited
 from polyarch.diagnosis.lab.time_limit import TOO_LATE
 from polyarch.diagnosis.oracle.aims import RACE
-from polyarch.diagnosis.oracle.observation import Answer, Observation
+from polyarch.diagnosis.oracle.observation import Answer, Observation, Page
 from polyarch.own_systems.workload.cookies import cookies_in, name_and_value
 from polyarch.own_systems.workload.recording.substitutes import substitutes, with_substitutes
 from polyarch.own_systems.workload.statuses import PATIENCE
@@ -108,7 +109,7 @@ class Rewound:
             result = await self.state() if self.keeps_results else None
             seen = await self.health.with_blocking_keys(x, requests[0], seen)
             if seen.is_valid and (later := sequel(seen)):
-                seen = await self._go_on(x, seen, [*map(self._shown, later)])
+                seen = await self._go_on(x, seen, requests, [*map(self._shown, later)])
             if why := await self.health.spoiled(x, plan, requests, seen):
                 if all(request.works for request in requests):
                     continue
@@ -383,24 +384,33 @@ class Rewound:
         done = Done(0, write.name, self._step(Sent(write))[1].arguments, 0.0, 0.0, 0.0, "ok", None, "", "")
         return await awaited(self._reader.times(done, write.audit.session, answer))
 
-    async def _go_on(self, x: Experimenter, seen: Observation, later: Sequence[Shown]) -> Observation:
+    async def _go_on(
+        self, x: Experimenter, seen: Observation, sent: Sequence[Shown], later: Sequence[Shown]
+    ) -> Observation:
         """Let the people go on with these steps, and with the tokens that the experiment has given them."""
-        valid = dict(self.substitutes)
+        valid, links = dict(self.substitutes), Links(seen)
+        for shown in sent:
+            links.doubt(shown, has_failed=all(shown is not answered for answered, _ in self._answered))
         for shown, response in reversed(self._answered):
+            links.note(response)
             self.substitutes |= substitutes(shown.response, response)
             if (page := shown.redirected_to) and page in later:
                 self._notices[page] = response.cookies
         await self.visitor.watch(x)
-        are_independent = len(later) <= _SIDE_BY_SIDE and all(
-            step.is_read and not is_lasting_write(step) for step in later
+        needs_tokens = any(not step.is_read or links.lack(step, self.substitutes) for step in later)
+        are_independent = (
+            len(later) <= _SIDE_BY_SIDE and not needs_tokens and not any(map(is_lasting_write, later))
         )
         reads = [x.spawn(self.answer(step)) for step in later] if are_independent else []
         answers = [await read for read in reads]
         pages, failing = [], []
-        needs_tokens = not all(step.is_read for step in later)
         for step in later:
             if answers:
                 response = answers.pop(0)
+            elif links.lack(step, self.substitutes):
+                links.doubt(step, has_failed=True)
+                pages.append(Page(step.name, step.person, 0, is_accepted=False, is_out_of_reach=True))
+                continue
             else:
                 response = await (self.repeat(x, step) if needs_tokens else self.answer(step))
             if step.is_read and response.status >= 500:  # it may have got the connection that a fault broke
@@ -409,6 +419,9 @@ class Rewound:
                 response = await self._with_tokens(valid, step) or response
             if await self.visitor.stopped_gap():  # the seal has changed this page, and not the experiment
                 return seen
+            links.note(response)
+            if response.status != step.response.status and not step.accepts(response):
+                links.doubt(step, has_failed=True)
             pages.append(step.page(response))
             if step.is_a_page and response.status >= 500:
                 failing.append(Answer(step.name, "error", str(response.status)))

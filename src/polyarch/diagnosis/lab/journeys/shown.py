@@ -157,6 +157,12 @@ class Shown(Request):
         sent = self.sent
         return slots_of(Exchange(sent.method, sent.target, dict(sent.headers), sent.body, self.response))
 
+    @functools.cached_property
+    def tokens(self) -> list[Slot]:
+        """The values that look too random to be guessed."""
+        found = (slot for slot in self.slots if _may_be_an_id(slot) or _is_id(slot.value))
+        return [*itertools.islice(found, _MOST_IDS)]
+
     def own_ids(self, seen: Observation) -> Mapping[str, str]:
         new = (slot for slot in self.slots if self.journey.first_stored.get(slot.value, self.at) >= self.at)
         ids = itertools.islice(filter(_may_be_an_id, new), _MOST_IDS)

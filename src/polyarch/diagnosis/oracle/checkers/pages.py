@@ -78,6 +78,7 @@ def page_differences(references: Sequence[Observation], seen: Observation) -> li
 def consequence(differences: Sequence[PageDifference], seen: Observation) -> str:
     """The sentence about the first server error, or else about the first difference, from which the others
     may merely follow.  A request that has failed would change the pages even if it had left nothing."""
+    differences = [difference for difference in differences if not difference.page.is_out_of_reach]
     errors = [difference for difference in differences if difference.is_a_failure]
     has_failed = any(not answer.accepted for answer in seen.answers)
     telling = errors or ([] if has_failed else differences)
