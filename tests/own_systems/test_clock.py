@@ -8,6 +8,7 @@ import shutil
 import subprocess
 import sys
 import time
+from pathlib import Path
 
 import pytest
 
@@ -111,10 +112,18 @@ def running(tmp_path, *command):
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
     with subprocess.Popen(command, env=environment, start_new_session=True, **pipes) as program:
         try:
+            until_loaded(program)
             yield keeper, program
         finally:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(program.pid, 9)
+
+
+def until_loaded(program):
+    """Popen returns in the middle of exec, before the process has its name.  Its arguments come last."""
+    while not Path(f"/proc/{program.pid}/cmdline").read_bytes():
+        assert program.poll() is None
+        time.sleep(0.001)
 
 
 def until_asleep(keeper, count):
