@@ -1,4 +1,4 @@
-"""A GET that changes a row is a rival of the other writes to that row."""
+"""A GET that changes a row is a rival of the other writes to that row, and its late work is its own."""
 
 import pytest
 
@@ -49,3 +49,38 @@ def test_a_reply_that_undoes_the_reading_is_found(tmp_path, monkeypatch, saved, 
     found = pa.break_(on="local", tests="python use.py")
     races = {(one.request, one.other) for one in found.findings if one.kind == "race"}
     assert (("POST /reply", "GET /message") in races) == loses_the_reading, found.text()
+
+
+COUNTING_WEB = """
+import threading, time
+import flask, redis
+app, db = flask.Flask("web"), redis.Redis("db", retry=None)
+
+def count(page):
+    while time.thread_time() < 0.4:  # as when a library is loaded at its first use
+        pass
+    db.rpush("views", page)
+
+@app.get("/<page>")
+def show(page):
+    if page != "imprint":
+        threading.Thread(target=count, args=[page]).start()
+    return "Manual"
+
+app.run("0.0.0.0", 8000)
+"""
+READING = """
+import os, urllib.request
+
+for page in "install", "usage", "imprint":
+    urllib.request.urlopen(f"{os.environ['POLYARCH_URL']}/{page}").read()
+"""
+
+
+def test_late_work_belongs_to_its_page_even_if_it_computes_before_its_first_call(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    for name, text in ("compose.yaml", COMPOSE), ("web.py", COUNTING_WEB), ("use.py", READING):
+        (tmp_path / name).write_text(text)
+    found = pa.break_(on="local", tests="python use.py", as_="functions")
+    causes = {one.cause: sorted(one.pages) for one in found.findings}
+    assert causes == {"work-after-the-answer": ["GET /install", "GET /usage"]}, found.text()

@@ -131,6 +131,10 @@ class Commander:
         """Set the ``StandIn.fault`` of an outside host; an empty one repairs it."""
         await self.ask("disturb_host", host=host, fault=fault)
 
+    async def is_quiet(self) -> bool:
+        """See ``Operations.is_quiet``."""
+        return bool(await self.ask("is_quiet"))
+
     async def clock(self, order: str, *arguments: object) -> Reading:
         """See ``Operations.clock``."""
         return msgspec.convert(await self.ask("clock", order=order, arguments=arguments), Reading)

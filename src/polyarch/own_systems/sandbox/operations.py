@@ -115,6 +115,9 @@ class Operations(Protocol):
     async def connections(self) -> list[Connection]:
         """The open connections."""
 
+    async def is_quiet(self) -> bool:
+        """Whether, for a moment, no service computes and nothing moves on the wires."""
+
     async def clock(self, order: str, *arguments: object) -> Reading:
         """Call a method of the clock's ``Keeper``.  The description must have a ``clock``."""
 

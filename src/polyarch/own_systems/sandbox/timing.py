@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
-import os
 import time
 from pathlib import Path
 from typing import Any
@@ -15,11 +13,9 @@ from polyarch.own_systems.clock.services import clock_variables, clocked
 from polyarch.own_systems.description import Description
 from polyarch.own_systems.sandbox.operations import latest_traffic
 from polyarch.own_systems.sandbox.processes import Instance
+from polyarch.own_systems.sandbox.threads import Threads
 from polyarch.runtimes.links.wires import Wires
 from polyarch.runtimes.supervise.janitor import descendants
-
-_AT_WORK = b"RDt"
-"""The states of a thread that computes, waits for the disk, or waits for Polyarch's tracer."""
 
 
 class Timing:
@@ -29,6 +25,7 @@ class Timing:
     instances: dict[str, Instance]
     wires: Wires
     keeper: Keeper
+    threads: Threads
 
     def share_the_clock(self, folder: Path, seen_at: str) -> dict[str, str]:
         """Make the dials in a folder, which the services see at another path.  Returns that mount."""
@@ -36,7 +33,7 @@ class Timing:
             return {}
         programs, stores = clocked((name, instance.service) for name, instance in self.instances.items())
         library = Path(self.description.clock).read_bytes()
-        self.keeper = Keeper(folder, library, programs, stores, self._is_quiet)
+        self.keeper = Keeper(folder, library, programs, stores, self.do_is_quiet)
         for name in *programs, *stores:
             instance = self.instances[name]
             instance.told |= clock_variables(seen_at, name, instance.service.environment)
@@ -51,12 +48,12 @@ class Timing:
     async def do_unmoved(self, process: str) -> list[str]:
         return unmoved(_pids_of(self.instances[process]))
 
-    async def _is_quiet(self) -> bool:
+    async def do_is_quiet(self) -> bool:
         """Work may pass from one thread to another during a look, or wait on a wire, so it looks twice."""
         traffic = latest_traffic(self.wires)
         for _ in range(2):
-            pids = (pid for instance in self.instances.values() for pid in _pids_of(instance))
-            if any(map(_is_at_work, pids)):
+            roots = (one.process.pid for one in self.instances.values() if one.process and one.running)
+            if any(map(self.threads.are_at_work, roots)):
                 return False
             await asyncio.sleep(0)
         return traffic == latest_traffic(self.wires)
@@ -64,12 +61,3 @@ class Timing:
 
 def _pids_of(instance: Instance) -> list[int]:
     return descendants(instance.process.pid) if instance.process and instance.running else []
-
-
-def _is_at_work(pid: int) -> bool:
-    with contextlib.suppress(OSError):  # it has ended
-        for thread in os.listdir(f"/proc/{pid}/task"):
-            with open(f"/proc/{pid}/task/{thread}/stat", "rb", buffering=0) as stat:
-                if stat.read(512).rpartition(b") ")[2][:1] in _AT_WORK:
-                    return True
-    return False

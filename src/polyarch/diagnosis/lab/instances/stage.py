@@ -71,6 +71,9 @@ class MoveStage:
         response = replace(response, body=shared(response.body))
         if order.frozen:
             await awaited(self.instances.freeze(order.frozen))
+        else:
+            await awaited(self.watcher.until_idle())
+        visitor.active = visitor.now(x)
         seen = Observation(answers=(answer,), marks=(step.mark,) if step.mark else (), rewound=True)
         answered = [call for call, timed in step.calls.items() if timed.answered and not order.frozen]
         quiet = 0.0 if step.is_read else _AFTER_A_WRITE

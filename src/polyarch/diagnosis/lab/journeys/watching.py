@@ -43,6 +43,10 @@ _QUIET, _RESTLESS = 0.03, 0.5
 """Seconds of silence after a write, which let a worker begin its job; and the longest wait for them."""
 _SLOW_START, _BATCH, _MIGRATING = 3.0, 2.5, 180.0
 """Seconds of a start that may have included migrations; between two batches of them; and for all batches."""
+_AT_WORK, _GLANCE = 5.0, 0.002
+"""Seconds for which the system may go on computing after an answer, and between two looks at it."""
+_IN_VAIN = 3
+"""So many such waits, one after the other, show that it is never idle."""
 _FOR_A_MAIL = 5.0
 """Seconds for which a step waits for a mail."""
 _MANY_TABLES = 50
@@ -75,6 +79,7 @@ class Watcher:
         self._turn = asyncio.Lock()
         self._latest: Shown | None = None
         self._is_answered = asyncio.Event()
+        self._waits_in_vain = 0
 
     async def exchange(self, service: str, request: Request) -> Response:
         """Send a request without watching it."""
@@ -121,6 +126,20 @@ class Watcher:
                     return True
             await asyncio.sleep(0.2)
         return False
+
+    async def until_idle(self) -> None:
+        """Wait while the system computes.  A new instance may load code for seconds before it makes a late
+        call, and the wires are silent meanwhile.  That call would then seem to have another cause."""
+        if self._waits_in_vain >= _IN_VAIN:
+            return
+        operations, until = self.visitor.subject.operations, time.monotonic() + _AT_WORK
+        assert operations is not None
+        while not await operations.is_quiet():
+            if time.monotonic() > until:
+                self._waits_in_vain += 1
+                return
+            await asyncio.sleep(_GLANCE)
+        self._waits_in_vain = 0
 
     async def until_migrated(self, tell: Callable[[str], None]) -> None:
         """Wait while a new system works off the rows that its start has queued.  Otherwise each rewind would
@@ -208,6 +227,7 @@ class Watcher:
         visitor, shown, late = self.visitor, self._latest, list[Change]()
         visitor.sqlite.is_paused = False
         await self.finish()
+        await self.until_idle()
         await visitor.sleep(self.x, seconds)
         with contextlib.suppress(Unreadable):
             late = await visitor.changes.read()

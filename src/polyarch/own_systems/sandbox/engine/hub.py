@@ -356,7 +356,7 @@ class Hub(Steering):
     async def do_make_dials(
         self, folder: str, library: bytes, programs: list[str], stores: list[str]
     ) -> None:
-        self.keeper = Keeper(Path(folder), library, programs, stores, self._is_quiet)
+        self.keeper = Keeper(Path(folder), library, programs, stores, self.do_is_quiet)
 
     async def do_watch_usage(self, containers: list[str]) -> None:
         self.watched = [container for container in containers if usage_of(container)]
@@ -364,7 +364,7 @@ class Hub(Steering):
     async def do_clock(self, order: str, arguments: list[Any]) -> object:
         return await getattr(self.keeper, order)(*arguments)
 
-    async def _is_quiet(self) -> bool:
+    async def do_is_quiet(self) -> bool:
         """The hub sees no threads, only the processor time of containers.  Without that, it looks longer."""
         seconds = _GLANCE if self.watched else 6 * _GLANCE
         traffic, before = latest_traffic(self.wires), self._computed()

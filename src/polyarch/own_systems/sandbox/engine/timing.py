@@ -56,8 +56,16 @@ class Timing:
     async def clock(self, order: str, *arguments: object) -> Reading:
         """See ``Operations.clock``."""
         if order == "begin":
-            await self.hub.ask("watch_usage", containers=[one.id for one in self.containers.values()])
+            await self._watch_usage()
         return await self.hub.clock(order, *arguments)
+
+    async def is_quiet(self) -> bool:
+        """See ``Operations.is_quiet``."""
+        await self._watch_usage()
+        return await self.hub.is_quiet()
+
+    async def _watch_usage(self) -> None:
+        await self.hub.ask("watch_usage", containers=[one.id for one in self.containers.values()])
 
     async def unmoved(self, process: str) -> list[str]:
         """See ``Operations.unmoved``."""
