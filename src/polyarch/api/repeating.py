@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from pathlib import Path
 from typing import Any, cast
 
@@ -22,7 +22,7 @@ from polyarch.diagnosis.engine.scope import Scope
 from polyarch.diagnosis.findings.baseline import as_of_a_visit
 from polyarch.diagnosis.findings.gate import gated
 from polyarch.diagnosis.findings.record import INVARIANT, OF_WRITES, Diagnosis, Finding
-from polyarch.diagnosis.findings.request_names import is_called, without_number
+from polyarch.diagnosis.findings.request_names import count_kinds, is_called, with_any_number, without_number
 from polyarch.diagnosis.findings.saved import SavedFinding, read_finding
 from polyarch.diagnosis.lab.journey_lab import Source
 from polyarch.diagnosis.oracle.aims import AT_A_CALL, RACE
@@ -61,7 +61,7 @@ def repeat_finding(given: Path, *own: str | Path, progress: Progress | None, **p
 
     ignored: list[str] = []
 
-    def examined(tell: Progress | None) -> Diagnosis:
+    def examined(tell: Progress | None, scope: Scope, apart: Collection[str]) -> Diagnosis:
         with resolve.one_line():
             question = reporting([resolve.question(target, None, Conditions(**values), parameters)], tell)[0]
             job, root = (
@@ -74,7 +74,7 @@ def repeat_finding(given: Path, *own: str | Path, progress: Progress | None, **p
             ignored[:] = ignored_in(cast("OwnSystem", question.architecture).description)
         if saved.rewinds or not saved.parts:
             is_of_a_visit = job.ask or not (saved.rewinds or job.is_guessed)
-            source = Source(journey=None if is_of_a_visit else journey)
+            source = Source(journey=None if is_of_a_visit else journey, apart=apart)
             with old_version_of(question, None if since is None else str(since)) as older:
                 whole = dataclasses.replace(scope, older=older)
                 return examination_for(whole)(question, source, whole)
@@ -84,11 +84,23 @@ def repeat_finding(given: Path, *own: str | Path, progress: Progress | None, **p
         writes = WriteTests(journey=journey, saves=False)
         return writes.diagnose(question, scope, lambda rest: diagnose(question, scope=rest))
 
+    def judged(
+        tell: Progress | None, sought: SavedFinding, scope: Scope, apart: Collection[str] = ()
+    ) -> Diagnosis:
+        return in_words(
+            lambda: examined(tell, scope, apart), lambda one: _judged(one, sought, command, ignored)
+        )
+
     def rounds(tell: Progress | None) -> Diagnosis:
         for _ in range(_ROUNDS if saved.parts and saved.kind in OF_WRITES and not saved.rewinds else 1):
-            found = in_words(lambda: examined(tell), lambda one: _judged(one, saved, command, ignored))
+            found = judged(tell, saved, scope)
             if found.exit_code == 1 or not found.expected[0].met:
                 break
+        if renamed := _renamed(saved, found):
+            request, other = (renamed.get(name, name) for name in (saved.request, saved.other))
+            is_quick = saved.quick and saved.fault != RACE  # a quick run leaves out some pairs
+            sought = replace(saved, request=request, other=other, quick=is_quick)
+            return judged(tell, sought, _scope(sought, ""), renamed.values())
         return found
 
     return in_a_sandbox(target, {**values, **parameters}, lambda _: performed(rounds, values["on"], progress))
@@ -140,6 +152,26 @@ def _scope(saved: SavedFinding, traffic: str) -> Scope:
     return dataclasses.replace(
         scope, takes=lambda one: any(is_called(one.name, name) for name in names), pair=names
     )
+
+
+def _renamed(saved: SavedFinding, found: Diagnosis) -> dict[str, str]:
+    """A repair may merge or split kinds of write, so that a saved name means another request, or none.  Each
+    such name gets one that means all requests which it may have meant."""
+    met = found.expected[0].met
+    if met is False or found.interrupted or found.reached is None:
+        return {}
+    if saved.parts or saved.move or not saved.rewinds:
+        return {}
+    writes, renamed = found.reached.writes, {}
+    for name in filter(None, (saved.request, saved.other)):
+        if " (" in without_number(name):  # its operation has a name of its own
+            continue
+        then, now = saved.kinds.get(name, 1), count_kinds(name, writes)
+        is_unknown = met is None and not any(is_called(write, name) for write in writes)
+        has_moved = now != then if name != without_number(name) else 0 < now < then
+        if is_unknown or has_moved:
+            renamed[name] = with_any_number(name)
+    return renamed
 
 
 def _judged(found: Diagnosis, saved: SavedFinding, command: str, ignored: Sequence[str] = ()) -> Diagnosis:

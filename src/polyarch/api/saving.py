@@ -17,6 +17,7 @@ from polyarch.core.redaction import MASK, redacted, secrets_in
 from polyarch.core.suggestions import given_options, shell_line
 from polyarch.diagnosis.findings.damage import BYPASSED
 from polyarch.diagnosis.findings.record import Diagnosis, Finding
+from polyarch.diagnosis.findings.request_names import count_kinds
 from polyarch.diagnosis.findings.saved import OPTIONS, SavedFinding, file_name
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.stored import FINDING, cached_finding
@@ -109,8 +110,13 @@ class _Saver:
             parts=() if one.call or one.move else parts_of(one), move=one.move,
             quick=self.found.quick, front=self.system.front, rewinds=self.found.only_writes,
             journey=self.journey,
-            damage=tuple(map(redacted, one.damage)),
+            damage=tuple(map(redacted, one.damage)), kinds=self._kinds(one),
         )  # fmt: skip
+
+    def _kinds(self, finding: Finding) -> dict[str, int]:
+        writes = self.found.reached.writes if self.found.reached else ()
+        counts = {redacted(name): count_kinds(name, writes) for name in (finding.request, finding.other)}
+        return {name: count for name, count in counts.items() if count > 1}
 
     def _in_the_cache(self, finding: Finding, saved: SavedFinding) -> str:
         kept = {k: v for k, v in self.options.items() if k in OPTIONS and not _has_a_secret(str(v))}

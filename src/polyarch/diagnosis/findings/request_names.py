@@ -11,10 +11,13 @@ from polyarch.core.redaction import redacted
 _MASKED = r"(?:\*|[^/\s]*[\w-]{20}[^/\s]*)"
 """The names of 0.4.0 have a star in place of a long word."""
 _PLACEHOLDER = re.compile(r"\*+|\{[^{}/]*\}|(?<=/):\w+|<[^<>/]*>")
+_EACH = " (one of its requests)"
 
 
 def is_called(name: str, stored: str) -> bool:
     """Whether a baseline, a saved finding or ``--call`` means this name.  They hold no passwords."""
+    if stored.endswith(_EACH):
+        name, stored = name.partition(" (")[0], stored.removesuffix(_EACH)
     name, stored = redacted(name), redacted(stored)
     starred = re.sub(r"(?<=/)[^/\s?:]+", lambda part: "*" if random_parts(part[0]) else part[0], stored)
     if name in (stored, starred):  # the names of 0.5.0 keep random letters
@@ -33,6 +36,16 @@ def is_listed(name: str, entries: Iterable[str]) -> bool:
 def without_number(name: str) -> str:
     """The name of a request or a call, without the ``(2)`` of a further kind of write."""
     return re.sub(r" \(\d+\)(?=$|: )", "", name, count=1)
+
+
+def with_any_number(name: str) -> str:
+    """A name by which all requests with this method and address are called, whatever their kinds."""
+    return without_number(name) + _EACH
+
+
+def count_kinds(name: str, writes: Iterable[str]) -> int:
+    """The number of these writes that only a number tells from this one."""
+    return sum(is_called(without_number(write), without_number(name)) for write in writes)
 
 
 def route_of(name: str) -> str:

@@ -54,6 +54,8 @@ class SavedFinding(Record, frozen=True, kw_only=True, omit_defaults=True):
     move: str = ""
     """The name of ``--as``."""
     damage: tuple[str, ...] = ()
+    kinds: dict[str, int] = {}
+    """For each of its requests whose address had several kinds of write: their number."""
 
     @property
     def finding(self) -> Finding:

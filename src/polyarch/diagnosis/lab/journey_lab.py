@@ -7,7 +7,7 @@ import copy
 import dataclasses
 import functools
 import time
-from collections.abc import Awaitable, Callable, Coroutine, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterator, Sequence
 from typing import Any, TypeVar, cast
 
 from polyarch.core.control import Experimenter
@@ -61,6 +61,8 @@ class Source:
     """Whether the explorer comes after the setup, in place of any of these."""
     lifts_the_seal: bool = False
     """Whether the hosts under ``outside`` can be reached while the people use the system."""
+    apart: Collection[str] = ()
+    """The names under which every request is tested, and not only the first of each kind."""
     announce: Callable[[Finding], None] = lambda _: None
 
 
@@ -159,7 +161,7 @@ class JourneyLab(RequestLab):
         wait(background.watch_the_end)
         wait(lambda: protect_real_data(self.journey))
         self.hints = self.trial.perform(background.learn)
-        self.writes = writes_of(self.journey)
+        self.writes = writes_of(self.journey, self.source.apart)
         with contextlib.suppress(Unreadable):
             self.tables = wait(self.visitor.changes.inventory).tables
 

@@ -123,6 +123,8 @@ class Playing:
             first, waits = len(self.shown), self._follows_an_installer
             problem = await ask_when_ready(operation, self.player, is_first=False, waits=waits)
             self.steps.append(Played(step, self.shown[first:], problem))
+            for one in self.shown[first:]:
+                one.expected = step.status
         for one in self.shown:
             one.label = one.name
 
@@ -176,7 +178,7 @@ def _name_after(script: Script, shown: Sequence[Shown]) -> None:
     steps = {label(step.request): step for step in script.steps}
     for one in shown:
         if step := steps.get(one.label):
-            one.name, one.step = name_of(step.request), step
+            one.name, one.step, one.expected = name_of(step.request), step, step.status
             answer = replace(
                 one.seen.answers[0], outcome="accepted" if one.accepts(one.response) else "error"
             )

@@ -9,7 +9,7 @@ from urllib.parse import unquote
 
 from msgspec.structs import replace
 
-from polyarch.diagnosis.findings.request_names import route_of
+from polyarch.diagnosis.findings.request_names import is_called, route_of
 from polyarch.diagnosis.lab.journeys.operations import label_of, operation_of
 from polyarch.diagnosis.lab.journeys.shown import Journey, Shown
 from polyarch.diagnosis.oracle.checkers.sequences import stored_values
@@ -39,12 +39,20 @@ def changes_the_schema(shown: Shown) -> bool:
     return any(verb_of(one.call) in ("CREATE", "ALTER", "DROP") for one in shown.seen.calls)
 
 
-def writes_of(journey: Journey) -> list[Shown]:
-    """The first request of each kind of write.  Each gets a name of its own."""
+def writes_of(journey: Journey, apart: Collection[str] = ()) -> list[Shown]:
+    """The first request of each kind of write.  Each gets a name of its own.  ``apart``: see ``Source``."""
     kinds: dict[object, Shown] = {}
     names: set[str] = set()
     known: set[object] = set()
-    for one in filter(_is_write, journey.shown):
+    for one in journey.shown:
+        if any(is_called(one.name, name) for name in apart) and not _is_an_expected_refusal(one):
+            kinds[one] = one
+            if not _is_write(one):
+                one.untested = "it changes no data"
+                one.cure = "If it is meant to be refused, give its step that status."
+            continue
+        if not _is_write(one):
+            continue
         if one.script:
             effects = _effects_of(one)
             is_new = not effects <= known
@@ -125,6 +133,10 @@ def _is_write(shown: Shown) -> bool:
         return bool(work_of(shown))
     is_hidden = usual.context.hidden or usual.effect.drowned or shown.seen.gap
     return bool(work_of(shown) or usual.writes or is_hidden or shown.audit)
+
+
+def _is_an_expected_refusal(shown: Shown) -> bool:
+    return shown.response.status >= 400 and shown.response.status in shown.expected
 
 
 def _names_given_by(write: Shown) -> set[str]:

@@ -7,7 +7,7 @@ import functools
 import itertools
 import re
 import time
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import NamedTuple
 from urllib.parse import parse_qsl, quote_plus, unquote, urljoin, urlsplit
 
@@ -120,6 +120,8 @@ class Shown(Request):
         """The values of its cookies that assets have set; see ``Exchange``."""
         self.seen = Observation()
         """What it did then, until the next request."""
+        self.expected: Collection[int] = ()
+        """The statuses that its step in a file allows."""
         self.mark = ""
         """The value of ``{unique}``, if it is a step of a visit."""
         self.script: Script | None = None
