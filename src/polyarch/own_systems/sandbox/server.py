@@ -37,6 +37,7 @@ from polyarch.own_systems.sandbox.power.disks import Disks
 from polyarch.own_systems.sandbox.processes import BINDS, CRASHES, Instance
 from polyarch.own_systems.sandbox.routing import Routing
 from polyarch.own_systems.sandbox.steering import Steering
+from polyarch.own_systems.sandbox.threads import Threads
 from polyarch.own_systems.sandbox.timing import Timing
 from polyarch.own_systems.sandbox.tracers import Tracers
 from polyarch.own_systems.stacks.hooks import has_hooks, hook_files, hook_variables
@@ -82,6 +83,7 @@ class Laboratory(Routing, Data, Timing, Steering):
             )
         }
         self.tracers = Tracers()
+        self.threads = Threads()
         self.files = Files(str(self.folder / "databases"))
         self.disks = Disks(self.instances)
         external = dict.fromkeys(address.rpartition(":")[0] for address in description.outside)
@@ -510,7 +512,8 @@ class Laboratory(Routing, Data, Timing, Steering):
             asyncio.get_running_loop().add_reader(server.fileno(), self.resolve, server, process)
         async with await Janitor.start() as janitor:
             for instance in self.instances.values():
-                instance.janitor, instance.changed, instance.on_end = janitor, self.rewire, self.on_end
+                instance.janitor, instance.wires = janitor, self.wires
+                instance.changed, instance.on_end = self.rewire, self.on_end
             self.keep(self.watch())
             reader, writer = await asyncio.open_unix_connection(self.folder / DOOR)
             send(writer, msgspec.json.encode({"mode": self.mode, "limits": self.limits}))
