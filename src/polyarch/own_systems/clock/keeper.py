@@ -20,6 +20,9 @@ LIBRARY = "clock.so"
 """Its name in the folder of the dials."""
 _BRISK, _FOR_EACH = SECOND // 1000, SECOND // 10_000
 """The slice of a wait while time passes: at least, and for each sleeper."""
+_DROWSY, _DROWSY_SECONDS = 10, 1.0
+"""The factor by which that slice grows afterwards, and the seconds until it is ``CALM`` again.  One skipped
+wait often follows another, and cannot begin before each sleeper's slice has ended."""
 _ALIVE = SECOND // 20
 """A sleeper that is so late with its next slice has ended, is frozen, or waits for a core."""
 _LOOK = 0.001
@@ -73,6 +76,7 @@ class Keeper:
         self._passed = self._set_back = self._waits_in_vain = 0
         self._slice = CALM
         self._patience = _PATIENCE
+        self._falling_asleep: asyncio.TimerHandle | None = None
 
     async def read(self) -> Reading:
         """The present state."""
@@ -106,19 +110,19 @@ class Keeper:
         self._patience = min(seconds, _PATIENCE)
         slots, began = self._slots(self._dials.values()), time.monotonic_ns()
         brisk, self._waits_in_vain = max(_BRISK, _FOR_EACH * len(slots)), 0
-        for dial in self._dials.values():
-            dial.set_slice(brisk)
+        self._set_slices(brisk)
         while any(slot.renewed < began for slot in self._slots(self._dials.values())):
-            await asyncio.sleep(5 * _LOOK)
+            await asyncio.sleep(2 * _LOOK)
         self._slice = brisk
         await self._until_quiet()
         return await self.read()
 
     async def end(self) -> Reading:
         """Let the sleepers rest again."""
+        self._set_slices(min(_DROWSY * self._slice, CALM))
         self._slice = CALM
+        self._falling_asleep = asyncio.get_running_loop().call_later(_DROWSY_SECONDS, self._set_slices, CALM)
         for dial in self._dials.values():
-            dial.set_slice(CALM)
             dial.set_gate(Gate.OPEN)
         return await self.read()
 
@@ -142,6 +146,12 @@ class Keeper:
             for dial in programs:
                 dial.set_gate(Gate.OPEN)
         return await self.read()
+
+    def _set_slices(self, length: int) -> None:
+        if self._falling_asleep:
+            self._falling_asleep.cancel()
+        for dial in self._dials.values():
+            dial.set_slice(length)
 
     def _slots(self, dials: Iterable[Dial]) -> list[Slot]:
         return [slot for dial in dials for slot in dial.slots(self._slice + _ALIVE)]
