@@ -134,19 +134,6 @@ def pytest_collection() -> Generator[None, Any, Any]:
         gc.enable()
 
 
-@pytest.hookimpl(wrapper=True)
-def pytest_runtest_makereport() -> Generator[None, Any, Any]:
-    """No garbage is collected while a failure is written up.  pytest parses the source then, and a destructor
-    that fails meanwhile (coroutines of nodes that are no more) has its traceback made, which parses too: in
-    Python 3.11 the first parser then ends with a SystemError, and pytest with an INTERNALERROR and no word of
-    the failure."""
-    gc.disable()
-    try:
-        return (yield)
-    finally:
-        gc.enable()
-
-
 @pytest.fixture
 def served():
     """Load a trial with a closed loop until it has made so many more operations, however long that takes."""
