@@ -25,7 +25,11 @@ def saved_finding(tmp_path, monkeypatch, address, request):
 
 
 @pytest.mark.parametrize(
-    ("address", "name"), [("/survey/{}", "POST /survey/2"), ("/survey", "POST /survey (2)")]
+    ("address", "name"),
+    [
+        pytest.param("/survey/{}", "POST /survey/2", marks=pytest.mark.further),
+        ("/survey", "POST /survey (2)"),
+    ],
 )
 def test_only_a_test_of_its_own_request_ends_a_finding(tmp_path, monkeypatch, address, name):
     """Under one address, the third survey inherits the number of the second."""
