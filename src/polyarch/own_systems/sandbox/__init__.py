@@ -7,5 +7,6 @@ local programs, in a *laboratory*.
 runs in them: it gives each process a network (``networks``) and a copy-on-write view of the files
 (``filesystem``), and puts wires at the services' names and on their localhost.  Where namespaces are refused,
 ``shared_network`` rewrites commands and variables instead, and ``fence`` protects real files and servers.
-``power`` drops what a process has not synced.
+``power`` drops what a process has not synced.  ``polling`` recognises a worker by its calls, and ``threads``
+tells whether programs are at work.
 """

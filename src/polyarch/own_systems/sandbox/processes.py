@@ -23,7 +23,9 @@ from polyarch.own_systems.sandbox.allowance import Allowance
 from polyarch.own_systems.sandbox.messages import Ended, State
 from polyarch.own_systems.sandbox.networks import Ports
 from polyarch.own_systems.sandbox.obstacles import keep_log_files
+from polyarch.own_systems.sandbox.polling import Routine, does_one_thing
 from polyarch.runtimes.component import ComponentError
+from polyarch.runtimes.links.wires import Wires
 from polyarch.runtimes.supervise.enter import ENTER
 from polyarch.runtimes.supervise.guardian import Janitor, Process
 from polyarch.runtimes.supervise.janitor import descendants
@@ -103,6 +105,7 @@ class Instance:
     """A process of a service, with all its descendants and its network."""
 
     janitor: Janitor
+    wires: Wires
     network: Place
     spaces: Mapping[str, object] = {}
     """Arguments for ``enter.run``: the namespaces in which it runs, or its fence."""
@@ -160,6 +163,7 @@ class Instance:
         """Seconds since the epoch."""
         self._starts = 0
         self._entered = 0
+        self._routine = Routine()
 
     @property
     def running(self) -> bool:
@@ -219,6 +223,7 @@ class Instance:
             self._mark.unlink(missing_ok=True)
         prepare = () if self.is_prepared else self.service.prepare
         self._starts += 1
+        self._routine = Routine()
         commands = [list(command) for command in (*prepare, self.service.command)]
         process = self.process = await self._enter(commands, self.log, prepared=str(self._mark))
         process.on_exit = self._ended
@@ -300,6 +305,8 @@ class Instance:
             waits = not self.ports and now - quiet_since > (QUIET if self._seems_a_worker() else ALONE)
             if not self.ports and not waits and now - began > (QUIET if self.is_worker else ALONE):
                 waits = self.network.is_connected()  # it is already working
+            if not self.ports and not waits:
+                waits = self._calls_like_a_worker(seconds=now - began)
             if self.must_listen:
                 has_rested = now - quiet_since > UNUSED_PORT or now - began > allowance.seconds - QUIET
                 is_known = self.is_worker and now - began > QUIET
@@ -373,6 +380,24 @@ class Instance:
 
     def _seems_a_worker(self) -> bool:
         return not self.service.ports and (self.service.health is not None or self.network.is_connected())
+
+    def _calls_like_a_worker(self, seconds: float) -> bool:
+        """Whether its latest requests show that it is ready, so many seconds after its start.  The wires see
+        connections that are too brief for a look at its network."""
+        requests = self.wires.requests(self.name, since=self._routine.noted)
+        self._routine.note(requests)
+        if self.is_worker:  # after a restart, it gets some time to look for abandoned jobs
+            return bool(requests) and seconds > QUIET
+        return self._routine.is_polling and not self.service.ports and self._does_one_thing()
+
+    def _does_one_thing(self) -> bool:
+        """Whether it consists of one program, which can do nothing beside its present work."""
+        assert self.process is not None
+        with contextlib.suppress(psutil.Error):
+            match _programs_below(psutil.Process(self.process.pid)):
+                case [program]:
+                    return does_one_thing(program.pid) and not descendants(program.pid)
+        return False
 
     def _worked(self) -> int:
         """Clock ticks of processor time that it and its descendants have used so far."""

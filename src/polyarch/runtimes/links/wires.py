@@ -16,7 +16,7 @@ import socket
 import time
 from collections import Counter, deque
 from collections.abc import Callable, Iterable, Sequence
-from typing import Any, Literal
+from typing import Any, Literal, NamedTuple
 
 import msgspec
 
@@ -42,13 +42,22 @@ SEND_AGAIN = 0.2
 """Seconds until TCP retransmits a lost packet; doubled each time."""
 PATIENCE = 0.005
 """Maximum seconds for which this loop may delay others in the process."""
-_AWAITS_WORK = re.compile(rb"(\*\d+\r\n\$\d+\r\n)?(B[LRZ]M?POP|BLMOVE|XREAD)", re.IGNORECASE)
+AWAITS_WORK = re.compile(rb"(\*\d+\r\n\$\d+\r\n)?(B[LRZ]M?POP|BLMOVE|XREAD)", re.IGNORECASE)
 """Redis's blocking reads, which are meant to wait."""
 _HTTP_REQUEST = re.compile(rb"[A-Z]{3,9} /\S* HTTP/1\.[01]\r\n")
 _PARKED_SECONDS = 1.0
 """How long a connection to a replica waits for its next turn.  gunicorn would close it after two."""
 _NEVER = float("inf")
 """Arrival time on a disconnected link: as in TCP, data is retransmitted until the link works again."""
+
+
+class Request(NamedTuple):
+    """What a client has sent."""
+
+    sent: float
+    """Seconds of the monotonic clock."""
+    head: bytes
+    """Its first bytes."""
 
 
 class Wires(Pairs[Side]):
@@ -471,7 +480,7 @@ class Wires(Pairs[Side]):
     def give_up(self, client: Side) -> None:
         """End a connection whose latest request has waited too long."""
         exchange = client.exchange
-        if exchange is None or exchange[7] or _AWAITS_WORK.match(exchange[3]):
+        if exchange is None or exchange[7] or AWAITS_WORK.match(exchange[3]):
             return
         if self.now >= exchange[4] + client.wire.patience:
             self.reset(client)
@@ -592,6 +601,11 @@ class Wires(Pairs[Side]):
         return action is not None
 
     # -- the ledger ---------------------------------------------------------------------------------------
+
+    def requests(self, source: str, since: float) -> list[Request]:
+        """Those of a process after a time, as far as their exchanges have not been fetched."""
+        recent = itertools.takewhile(lambda exchange: exchange[4] > since, reversed(self.ledger))
+        return [Request(exchange[4], exchange[3]) for exchange in recent if exchange[0] == source][::-1]
 
     def exchanges(self) -> list[list[Any]]:
         """The exchanges since the last call; ``runtimes/links/ledger.py`` converts them to records."""
