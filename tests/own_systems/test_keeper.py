@@ -3,10 +3,18 @@
 from __future__ import annotations
 
 import asyncio
+import os
+import subprocess
+import sys
+import time
+
+import pytest
 
 from polyarch.own_systems.clock import keeper as module
+from polyarch.own_systems.clock.build import library
 from polyarch.own_systems.clock.dials import CALM, Dial
 from polyarch.own_systems.clock.keeper import Keeper
+from polyarch.own_systems.clock.services import FOLDER, clock_variables
 
 
 async def is_quiet() -> bool:
@@ -37,3 +45,24 @@ def test_sleepers_do_not_calm_down_while_time_passes_again(tmp_path, monkeypatch
     """They would look frozen, and a leap would not wait for their timers."""
     slices = slices_after(tmp_path, monkeypatch, "begin", "end", "end", "begin")
     assert slices[-1] == slices[0]
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="the clock needs Linux")
+def test_waits_that_are_too_brief_for_a_slot_are_reported_while_they_go_on(tmp_path):
+    keeper = Keeper(tmp_path / FOLDER, library().read_bytes(), ["web-0"], [], is_quiet)
+    naps = "import select, time\nwhile not select.select([0], [], [], 0.005)[0]: pass\ntime.sleep(999)"
+    environment = os.environ | clock_variables(str(tmp_path / FOLDER), "web-0", {})
+
+    def until_napping_is(wanted: bool) -> None:
+        until = time.monotonic() + 60
+        while asyncio.run(keeper.read()).is_napping != wanted:
+            assert time.monotonic() < until
+            time.sleep(0.01)
+
+    with subprocess.Popen([sys.executable, "-c", naps], env=environment, stdin=subprocess.PIPE) as program:
+        try:
+            until_napping_is(True)
+            program.stdin.close()
+            until_napping_is(False)
+        finally:
+            program.kill()

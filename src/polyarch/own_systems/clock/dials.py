@@ -18,6 +18,9 @@ CALM = SECOND // 10
 _PASSED, _SKEW, _SLICE, _GATE, _ALARM, _TIMERFD, _SOCKET_TIMEOUT, _SLOTS = range(8)
 _FIELDS, _SLOT_COUNT = 5, 256
 _RENEWED = 3
+_NAPPED = _SLOTS + _FIELDS * _SLOT_COUNT
+_NAP = SECOND // 25
+"""Twice the longest wait that gets no slot."""
 
 
 class Gate(enum.IntEnum):
@@ -54,7 +57,7 @@ class Dial:
     """One for each process of a service.  It outlives restarts, so that monotonic time never falls."""
 
     def __init__(self, path: Path) -> None:
-        path.write_bytes(bytes(8 * (_SLOTS + _FIELDS * _SLOT_COUNT)))
+        path.write_bytes(bytes(8 * (_NAPPED + 1)))
         path.chmod(0o666)  # its programs may run as any user; only the run can reach the folder
         with path.open("r+b") as file:
             self._words = memoryview(mmap.mmap(file.fileno(), 0)).cast("q")
@@ -85,6 +88,11 @@ class Dial:
     def has_socket_timeouts(self) -> bool:
         """Whether a program has left the timeout of a read to the kernel, which keeps the real time."""
         return bool(self._words[_SOCKET_TIMEOUT])
+
+    @property
+    def is_napping(self) -> bool:
+        """Whether a program has just begun a wait that is too brief for a slot."""
+        return self._words[_NAPPED] > time.monotonic_ns() - _NAP
 
     def slots(self, within: int) -> list[Slot]:
         """Those that were renewed within this time.  The others are of ended or frozen threads."""

@@ -62,6 +62,11 @@ def next_tick(sleepers: Sequence[Sleeper], silence: float) -> float:
     return max(0.0, min([max(2 * _FINEST, silence / 4), *timers])) + _JUST_AFTER
 
 
+def next_deadline(sleepers: Sequence[Sleeper]) -> float:
+    """The length of a leap that passes over no timer, not even an event loop's tick."""
+    return max(0.0, min([_FINEST, *(sleeper.left for sleeper in sleepers)])) + _JUST_AFTER
+
+
 def _kind_of(sleeper: Sleeper) -> tuple[str, int]:
     """Threads come and go, but their waits keep their order of magnitude."""
     return sleeper.process, round(math.log2(sleeper.length))

@@ -51,6 +51,8 @@ class Reading(Record, frozen=True):
     """Whether the latest wait for that was in vain."""
     has_socket_timeouts: bool = False
     """Whether one of the user's processes gives up on calls in real time."""
+    is_napping: bool = False
+    """Whether one of them makes waits that are too brief to appear among the sleepers."""
 
 
 class Keeper:
@@ -95,6 +97,7 @@ class Keeper:
             is_restless=self._is_restless,
             is_busy=self._waits_in_vain > 0,
             has_socket_timeouts=any(dial.has_socket_timeouts for dial in self._programs.values()),
+            is_napping=any(dial.is_napping for dial in self._programs.values()),
         )
 
     async def set_date(self, ahead: float, skews: Mapping[str, float]) -> Reading:

@@ -38,7 +38,7 @@ enum { OPEN, FORKS_ONLY, CLOSED }; /* whose timeouts may end */
 enum { FUTEX_WAIT = 0, FUTEX_WAIT_BITSET = 9, FUTEX_PRIVATE = 128, FUTEX_REALTIME = 256 };
 
 struct slot { int64_t thread, deadline, length, renewed, is_fork; };
-struct dial { int64_t passed, skew, slice, gate, has_alarm, has_timerfd, has_socket_timeout; struct slot slots[SLOTS]; };
+struct dial { int64_t passed, skew, slice, gate, has_alarm, has_timerfd, has_socket_timeout; struct slot slots[SLOTS]; int64_t napped; };
 struct wait { int64_t deadline, length; volatile struct slot *slot; };
 
 static struct dial unconnected = {.slice = NEVER};
@@ -189,6 +189,7 @@ static void publish(struct wait *wait, int64_t real_time) {
 /* How long to wait next.  All slices end at the same moments, so that the system is quiet in between. */
 static int64_t slice_of(struct wait *wait) {
     int64_t left = left_of(wait), slice = dial->slice, real_time = actual(CLOCK_MONOTONIC);
+    if (wait->length < BRIEF && left) dial->napped = real_time;
     if (wait->length < BRIEF) return left;
     if (!wait->slot) publish(wait, real_time);
     if (wait->slot) wait->slot->renewed = real_time;

@@ -9,9 +9,9 @@ from collections.abc import Callable
 
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.lab.instances.clock import Clock
-from polyarch.diagnosis.lab.runner.visits import QUIET
+from polyarch.diagnosis.lab.runner.visits import LOOK, QUIET
 from polyarch.diagnosis.lab.subject import awaited
-from polyarch.own_systems.clock.itinerary import Itinerary, next_tick
+from polyarch.own_systems.clock.itinerary import Itinerary, next_deadline, next_tick
 from polyarch.own_systems.clock.services import WITHOUT_SESSIONS
 
 _SLOW_JOB, _MOST_HASTENED = 20.0, 200.0
@@ -50,6 +50,26 @@ class Waits:
                     break
                 step = next_tick(reading.sleepers, now - max(began, visitor.active))
                 await self._leap(reading.date + min(step, end - now), reading.ahead)
+        finally:
+            await awaited(self.operations.clock("end"))
+        return True
+
+    async def step_through(self, x: Experimenter, seconds: float) -> bool:
+        """Let a brief silence pass, up to the next message.  False if nothing could be skipped.  So little
+        time leaves no room for a late timer, so each ends at its own deadline."""
+        visitor, active, end = self.visitor, self.visitor.active, self.visitor.now(x) + seconds
+        if not await self._can_skip() or (await awaited(self.operations.clock("read"))).with_kernel_timers:
+            return False
+        await awaited(self.operations.clock("begin", seconds))
+        try:
+            while not await self._must_stop(x, lambda: visitor.active > active):
+                reading, left = await awaited(self.operations.clock("read")), end - visitor.now(x)
+                if left <= 0 or reading.with_kernel_timers or reading.is_busy:
+                    break
+                if reading.is_napping:
+                    await x.sleep(LOOK)
+                else:
+                    await self._leap(reading.date + min(next_deadline(reading.sleepers), left), reading.ahead)
         finally:
             await awaited(self.operations.clock("end"))
         return True

@@ -39,8 +39,9 @@ _RESTLESS, _JOINING = 5.0, 330.0
 joins its group."""
 _LONGEST_SLEEP = 2.0
 """Seconds within a long wait, so that the time limit can end it."""
-_WORTH_A_LEAP = 0.4
-"""Seconds.  It takes a tenth of one to make the programs attentive."""
+_WORTH_A_LEAP, _WORTH_A_STEP = 0.4, 0.2
+"""Seconds.  It takes up to a tenth of one to make the programs attentive.  The second value is for a silence,
+which mostly follows another skipped wait."""
 
 
 class Skipper(Protocol):
@@ -49,6 +50,8 @@ class Skipper(Protocol):
     async def skip(
         self, x: Experimenter, seconds: float, until: Callable[[], bool], *, is_a_timeout: bool = False
     ) -> bool: ...
+
+    async def step_through(self, x: Experimenter, seconds: float) -> bool: ...
 
     async def hasten(self, x: Experimenter) -> bool: ...
 
@@ -226,8 +229,13 @@ class Visitor:
                 await x.sleep(LOOK)
             elif left <= 0:
                 return
-            elif not await self.skip_to_news(x, self.active + seconds):
+            elif not await self._skip_a_silence(x, left):
                 await x.sleep(min(max(LOOK, left / 20), left))
+
+    async def _skip_a_silence(self, x: Experimenter, seconds: float) -> bool:
+        if self.waits and _WORTH_A_STEP <= seconds < _WORTH_A_LEAP:
+            return await self.waits.step_through(x, seconds)
+        return await self.skip_to_news(x, self.now(x) + seconds)
 
     async def settled(
         self, x: Experimenter, seen: Observation, quiet: float, patience: Callable[[Observation], float],
