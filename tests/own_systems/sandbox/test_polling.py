@@ -7,9 +7,8 @@ from labs import Here, script, service
 from msgspec.structs import replace
 
 from polyarch.own_systems.sandbox import processes
-from polyarch.own_systems.sandbox.polling import Routine
+from polyarch.own_systems.sandbox.polling import Request, Routine
 from polyarch.runtimes.component import ComponentError
-from polyarch.runtimes.links.wires import Request
 
 POP = b"*3\r\n$5\r\nBRPOP\r\n$4\r\njobs\r\n$1\r\n1\r\n"
 CLAIM = b"Q\0\0\0\x30SELECT id FROM jobs FOR UPDATE SKIP LOCKED\0"

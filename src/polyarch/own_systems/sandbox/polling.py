@@ -2,16 +2,33 @@
 
 from __future__ import annotations
 
+import itertools
 import os
 import re
 import time
 from collections.abc import Iterable
+from typing import NamedTuple
 
-from polyarch.runtimes.links.wires import AWAITS_WORK, Request
+from polyarch.runtimes.links.wires import AWAITS_WORK, Wires
 
 _CLAIMS_A_ROW = re.compile(rb"SKIP\s+LOCKED", re.IGNORECASE)
 _ROUTINE = 1.0
 """Seconds for which a worker must only have repeated itself."""
+
+
+class Request(NamedTuple):
+    """What a client has sent."""
+
+    sent: float
+    """Seconds of the monotonic clock."""
+    head: bytes
+    """Its first bytes."""
+
+
+def requests_of(process: str, wires: Wires, since: float) -> list[Request]:
+    """Those after a time, as far as their exchanges have not been fetched."""
+    recent = itertools.takewhile(lambda exchange: exchange[4] > since, reversed(wires.ledger))
+    return [Request(exchange[4], exchange[3]) for exchange in recent if exchange[0] == process][::-1]
 
 
 class Routine:

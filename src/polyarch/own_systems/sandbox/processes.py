@@ -23,7 +23,7 @@ from polyarch.own_systems.sandbox.allowance import Allowance
 from polyarch.own_systems.sandbox.messages import Ended, State
 from polyarch.own_systems.sandbox.networks import Ports
 from polyarch.own_systems.sandbox.obstacles import keep_log_files
-from polyarch.own_systems.sandbox.polling import Routine, does_one_thing
+from polyarch.own_systems.sandbox.polling import Routine, does_one_thing, requests_of
 from polyarch.runtimes.component import ComponentError
 from polyarch.runtimes.links.wires import Wires
 from polyarch.runtimes.supervise.enter import ENTER
@@ -384,7 +384,7 @@ class Instance:
     def _calls_like_a_worker(self, seconds: float) -> bool:
         """Whether its latest requests show that it is ready, so many seconds after its start.  The wires see
         connections that are too brief for a look at its network."""
-        requests = self.wires.requests(self.name, since=self._routine.noted)
+        requests = requests_of(self.name, self.wires, since=self._routine.noted)
         self._routine.note(requests)
         if self.is_worker:  # after a restart, it gets some time to look for abandoned jobs
             return bool(requests) and seconds > QUIET

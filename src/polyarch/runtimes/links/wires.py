@@ -16,7 +16,7 @@ import socket
 import time
 from collections import Counter, deque
 from collections.abc import Callable, Iterable, Sequence
-from typing import Any, Literal, NamedTuple
+from typing import Any, Literal
 
 import msgspec
 
@@ -49,15 +49,6 @@ _PARKED_SECONDS = 1.0
 """How long a connection to a replica waits for its next turn.  gunicorn would close it after two."""
 _NEVER = float("inf")
 """Arrival time on a disconnected link: as in TCP, data is retransmitted until the link works again."""
-
-
-class Request(NamedTuple):
-    """What a client has sent."""
-
-    sent: float
-    """Seconds of the monotonic clock."""
-    head: bytes
-    """Its first bytes."""
 
 
 class Wires(Pairs[Side]):
@@ -601,11 +592,6 @@ class Wires(Pairs[Side]):
         return action is not None
 
     # -- the ledger ---------------------------------------------------------------------------------------
-
-    def requests(self, source: str, since: float) -> list[Request]:
-        """Those of a process after a time, as far as their exchanges have not been fetched."""
-        recent = itertools.takewhile(lambda exchange: exchange[4] > since, reversed(self.ledger))
-        return [Request(exchange[4], exchange[3]) for exchange in recent if exchange[0] == source][::-1]
 
     def exchanges(self) -> list[list[Any]]:
         """The exchanges since the last call; ``runtimes/links/ledger.py`` converts them to records."""
