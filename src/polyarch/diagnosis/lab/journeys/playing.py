@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+import time
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
@@ -9,7 +11,7 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from polyarch.core import Failure, Random
+from polyarch.core import Failure, Operation, Random
 from polyarch.core.redaction import redacted
 from polyarch.diagnosis.lab.journeys.safety import SEND_AGAIN, why_kept_back
 from polyarch.diagnosis.lab.journeys.selection import changes_the_schema, work_of
@@ -24,6 +26,9 @@ from polyarch.own_systems.workload.sending.player import Player
 from polyarch.own_systems.workload.setup import ask_when_ready, perform
 from polyarch.own_systems.workload.visits import Manner, Script, Step, label
 from polyarch.runtimes.base import SessionError
+
+_CATCHING_UP, _PAUSE = 3.0, 0.3
+"""Seconds after a write within which a missing page is asked for again, and between two such requests."""
 
 
 class Played(NamedTuple):
@@ -119,14 +124,32 @@ class Playing:
         values |= secrets_for(wanted, Path(self.subject.description.root))
         for step, operation in zip(script.steps, script.visit(self.random, "journey", "person-1")):
             self.phase(f"the journey, step {len(self.steps) + 1} of {len(script.steps)}")
-            await self.watcher.finish()
-            first, waits = len(self.shown), self._follows_an_installer
-            problem = await ask_when_ready(operation, self.player, is_first=False, waits=waits)
-            self.steps.append(Played(step, self.shown[first:], problem))
-            for one in self.shown[first:]:
-                one.expected = step.status
+            played = await self._play(step, operation)
+            while self._may_be_early(played):
+                await asyncio.sleep(_PAUSE)
+                played = await self._play(step, operation)
+            self.steps.append(played)
         for one in self.shown:
             one.label = one.name
+
+    async def _play(self, step: Step, operation: Operation) -> Played:
+        await self.watcher.finish()
+        first, waits = len(self.shown), self._follows_an_installer
+        problem = await ask_when_ready(operation, self.player, is_first=False, waits=waits)
+        for one in self.shown[first:]:
+            one.expected = step.status
+        return Played(step, self.shown[first:], problem)
+
+    def _may_be_early(self, played: Played) -> bool:
+        """A journey is played faster than people made it, so a page may come before the job that makes it."""
+        if not (played.failure and played.sent and played.shown.is_read):
+            return False
+        writes = (one for one in reversed(self.shown) if not one.is_read and one.seen.answers[0].accepted)
+        write = next(writes, None)
+        if write is None or played.sent[-1].response.status != 404:
+            return False
+        answered = write.began + write.seen.answers[0].seconds
+        return time.monotonic() + self.watcher.visitor.skipped < answered + _CATCHING_UP
 
     def problems(self) -> dict[str, str]:
         """By request: how a write of the journey has failed to do what it did when it was recorded."""
