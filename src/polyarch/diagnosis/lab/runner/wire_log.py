@@ -24,10 +24,12 @@ def calls_in(
     asked: float = math.inf,
 ) -> tuple[Timed, ...]:
     """``struck``: the faults that have hit, with their actions.  ``redirected``: when the user followed a
-    redirection.  Times count from when the user ``asked``, or from the first message."""
+    redirection.  Times count from when the user ``asked``, like those of the answer, even if a poller's
+    message came earlier.  Without a request, they count from the first message."""
     found: dict[Call, Timed] = {}
+    origin = messages[0].time if messages and asked == math.inf else asked
     for message in messages:
-        point, at = message.point, round(message.time - min(asked, messages[0].time), 6)
+        point, at = message.point, round(max(0.0, message.time - origin), 6)
         call = Call(request, point.caller, point.callee, point.name, point.occurrence)
         if message.answers and call in found:
             found[call] = replace(
