@@ -39,7 +39,6 @@ from polyarch.diagnosis.findings.record import Finding
 from polyarch.diagnosis.lab.runner.learning import Request
 from polyarch.diagnosis.lab.runner.plans import Sent, plan_of
 from polyarch.diagnosis.lab.steps import Reference, Steps
-from polyarch.diagnosis.lab.stores import counted
 from polyarch.diagnosis.oracle.aims import RACE, SQLITE, Call
 from polyarch.diagnosis.oracle.call_records import Calls, Gap, Unguarded
 from polyarch.diagnosis.oracle.checkers.races import repeated_work
@@ -196,9 +195,8 @@ def coverage(notes: Notes, calls: Calls) -> Calls:
     raced = notes.of(Raced)
     if names := ", ".join(note.request for note in notes.of(_WithoutEdge)):
         calls = calls.with_limit(f"No edge, such as the last item, was reached for {names}.")
-    if blocked := sum(not seen.overlapped for _, seen in raced if seen.aims[0].call.callee != SQLITE):
-        races = counted(len(raced), "race")
-        calls = calls.with_limit(f"In {blocked} of {races}, the held request blocked the other.")
+    if any(not seen.overlapped for _, seen in raced if seen.aims[0].call.callee != SQLITE):
+        calls = calls.with_limit("In some races, the held request blocked the other.")
     with_workers = (pair for pair, _ in raced if pair.holds_worker or not pair.second)
     workers = {name for pair in with_workers for name in pair.first.usual.workers}
     found = tuple(caught.race for caught in _distinct(notes))
