@@ -137,7 +137,9 @@ class Asking:
             raise Unreadable(_SILENT)
 
     async def awake_stacks(self, x: Experimenter, process: str) -> list[Stack] | None:
-        """Wakes its hook if necessary.  None if that does not answer."""
+        """Wakes its hook if necessary.  None if that does not answer, as in a spare that is not running."""
+        if not self.subject.programs[process].running:
+            return None
         stacks = await self.stacks(process)
         if stacks is None and await self._wake(x, process):
             stacks = await self.stacks(process)

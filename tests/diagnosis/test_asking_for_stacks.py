@@ -1,0 +1,21 @@
+"""Waking a hook takes half a second, in each attempt to find a line."""
+
+import asyncio
+from types import SimpleNamespace
+
+from polyarch.diagnosis.lab.journeys.locating import Asking
+from polyarch.diagnosis.oracle.aims import RACE, Aim, Call
+
+
+def test_a_spare_that_is_not_running_is_not_asked():
+    programs = {"web-0": SimpleNamespace(running=True), "web-1": SimpleNamespace(running=False)}
+    services = dict.fromkeys(programs, "web")
+    asking = Asking(SimpleNamespace(subject=SimpleNamespace(programs=programs), services=services))
+
+    async def stacks(process):
+        return []
+
+    asking.stacks = stacks
+    plan = SimpleNamespace(aims=[Aim(Call("POST /", "web", "db", "UPDATE users", 1), RACE)])
+    asyncio.run(asking.before(None, plan))
+    assert [*asking.idle] == ["web-0"]
