@@ -253,4 +253,4 @@ def _finding(cause: str, step: Shown, evidence: str, severity: Severity = "error
     return replace(found, request=step.name, pages=(step.name,))
 
 
-MOVE = Move("failover", 6, experiments, cost=4, needs_spares=True, needs_a_standby=True)
+MOVE = Move("failover", 6, experiments, cost=5, needs_spares=True, needs_a_standby=True)
