@@ -114,11 +114,12 @@ def cell(value: Any) -> str:
 
 
 def conditions(record: Record) -> str:
-    """The hardware of a run, and its note."""
+    """The hardware and the Python of a run, and its note."""
     sentence = "The hardware was not recorded."
     if machine := record.get("environment"):
         processor = f" ({machine['processor']})" if machine.get("processor") else ""
-        sentence = f"Measured on {machine['cores']} cores{processor}."
+        release = ".".join(machine["python"].split(".")[:2])
+        sentence = f"Measured on {machine['cores']} cores{processor}, with Python {release}."
     return f"{sentence} {record.get('note', '')}".strip()
 
 

@@ -8,6 +8,7 @@ Both ways are measured against the kinds that ``--tests`` showed, so what the fi
 import argparse
 import json
 import os
+import platform
 import re
 import shlex
 import shutil
@@ -128,9 +129,8 @@ def figures(name, folder):
 def write_figures(names, keep, file):
     note = "Each row is one run with `--tests`, and its seconds begin at the end of the journey."
     rows = [figures(name, keep / name) for name in names if name in NAMES and record_in(keep / name, "tests")]
-    file.write_text(
-        json.dumps({"environment": {"cores": cores()}, "note": note, "rows": rows}, indent=2) + "\n"
-    )
+    environment = {"python": platform.python_version(), "cores": cores()}
+    file.write_text(json.dumps({"environment": environment, "note": note, "rows": rows}, indent=2) + "\n")
 
 
 def record_in(folder, way):
