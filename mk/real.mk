@@ -68,9 +68,13 @@ NEEDS_helpdesk = django-helpdesk==$(1) gunicorn packaging psycopg2-binary whiten
 NEEDS_ihatemoney = ihatemoney==$(1) gunicorn
 application = $(firstword $(subst -, ,$*))
 environment = $(or $(realpath $(REAL)),$(REAL))/releases/$*
+# Its Werkzeug needs ast.Str, which Python 3.14 has removed.
+PYTHON_ihatemoney-6.1.5 := 3.12
+OLDER_ENVIRONMENT = rm -rf $(environment) && $(or $(CONDA),$(error $* needs micromamba or conda)) create --yes --quiet \
+	--prefix $(abspath $(environment)) --override-channels --channel conda-forge python=$(PYTHON_$*) >/dev/null
 
 $(REAL)/releases/%/.installed: $(wildcard tests/real/pins/*.txt) | $(BIN)/python
-	$(BIN)/python -m venv --clear --without-pip $(environment)
+	$(if $(PYTHON_$*),$(OLDER_ENVIRONMENT),$(BIN)/python -m venv --clear --without-pip $(environment))
 	PYTHONPYCACHEPREFIX= $(BIN)/python -m pip --python $(environment)/bin/python \
 		install --quiet --disable-pip-version-check --no-input $(call NEEDS_$(application),$(*:$(application)-%=%)) \
 		--constraint $(firstword $(wildcard tests/real/pins/$*.txt) tests/real/pins/$(application).txt)
