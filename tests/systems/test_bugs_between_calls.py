@@ -126,6 +126,7 @@ def test_a_quick_run_stops_a_request_between_two_writes_although_the_first_is_re
 def test_a_read_back_speaks_for_a_worker_only_if_it_needs_it(
     namespaces, tmp_path, monkeypatch, ask, key, unchecked
 ):
+    monkeypatch.setenv("SOUND", "1")  # otherwise a kill may meet the worker's bug by chance
     monkeypatch.setattr(faults, "aims", lambda *_: [])
     folder = shutil.copytree(PROJECT, tmp_path / "calls")
     visit = [{"ask": f"POST /{ask}/{{unique}}", "read_back": f"GET /{key}/{{unique}}"}]
