@@ -5,8 +5,9 @@ ENGINE_PACKAGES := docker.io docker-registry iptables iproute2 busybox-static ng
 	$(if $(filter podman,$(ENGINE)),podman netavark aardvark-dns)
 ON_ENGINE := PATH="$(CURDIR)/$(BIN):$$PATH:/usr/sbin:$(CURDIR)/$(FOR_ENGINE)/compose" tests/engine/private_engine.sh $(ENGINE)
 
-# BRIEF=yes leaves out two tests that would take a quarter of the time, as CI does.
-LONGEST := $(addprefix tests/engine/test_containers.py::test_,the_shop_has_the_same_weaknesses setups_are_compared)
+# BRIEF=yes leaves out three long tests, as CI does.
+LONGEST := $(addprefix tests/engine/test_containers.py::test_,the_shop_has_the_same_weaknesses setups_are_compared) \
+	tests/engine/test_exports_start.py::test_the_shop_as_microservices
 docker-test: $(INSTALLED_DEV) $(FOR_ENGINE)/.installed-$(ENGINE) ## --on docker, on a private engine; needs root (ENGINE=podman)
 	$(ON_ENGINE) sh -c 'python tests/engine/images.py && python -m pytest -m "docker and not further" $(if $(BRIEF),$(addprefix --deselect ,$(LONGEST))) --durations 10 tests/engine tests/systems/test_markers.py'
 
