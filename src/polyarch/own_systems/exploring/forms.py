@@ -96,7 +96,7 @@ class Form:
 
     @property
     def field_names(self) -> set[str]:
-        """Those of the fields that a person sees."""
+        """The names of the fields that a person sees."""
         return {field.name for field in self.fields if field.kind != "hidden"}
 
     @property

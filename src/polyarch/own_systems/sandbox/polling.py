@@ -22,11 +22,11 @@ class Request(NamedTuple):
     sent: float
     """Seconds of the monotonic clock."""
     head: bytes
-    """Its first bytes."""
+    """The first bytes of the request."""
 
 
 def requests_of(process: str, wires: Wires, since: float) -> list[Request]:
-    """Those after a time, as far as their exchanges have not been fetched."""
+    """The requests that a process has sent since that time, and that are still in the wires' ledger."""
     recent = itertools.takewhile(lambda exchange: exchange[4] > since, reversed(wires.ledger))
     return [Request(exchange[4], exchange[3]) for exchange in recent if exchange[0] == process][::-1]
 

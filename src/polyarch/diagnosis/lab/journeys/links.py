@@ -37,8 +37,8 @@ class Links:
         return False
 
     def _needs(self, step: Shown, source: Shown, *, has_failed: bool) -> Iterator[str]:
-        """Its tokens, and its path if that has the serial number of a row which now does not exist.  After a
-        success only a path counts, since an old token in a form may well be valid."""
+        """The values that a step needs: its tokens, and its path if that names a row which was not made.
+        After a success only a path counts, since an old token in a form may well be valid."""
         parts = ("path", "query", "field") if has_failed else ("path",)
         yield from (slot.value for slot in step.tokens if slot.part in parts)
         path = unquote(step.sent.target.partition("?")[0])
@@ -47,7 +47,7 @@ class Links:
             yield path
 
     def _is_at_hand(self, value: str, substitutes: Mapping[str, str]) -> bool:
-        """An id that is stored again is no random one, so a person may guess it."""
+        """Whether a person has this value, or could guess it because the experiment has stored it again."""
         if value in substitutes or value in stored_values(self._seen):
             return True
         return any(value in _text_of(answer) for answer in self._answers)

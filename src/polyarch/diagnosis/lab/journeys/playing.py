@@ -136,9 +136,10 @@ class Playing:
         await self.watcher.finish()
         first, waits = len(self.shown), self._follows_an_installer
         problem = await ask_when_ready(operation, self.player, is_first=False, waits=waits)
-        for one in self.shown[first:]:
-            one.expected = step.status
-        return Played(step, self.shown[first:], problem)
+        sent = self.shown[first:]
+        for request in sent:
+            request.expected = step.status
+        return Played(step, sent, problem)
 
     def _may_be_early(self, played: Played) -> bool:
         """A journey is played faster than people made it, so a page may come before the job that makes it."""

@@ -46,7 +46,7 @@ _SLOW_START, _BATCH, _MIGRATING = 3.0, 2.5, 180.0
 _AT_WORK, _GLANCE = 5.0, 0.002
 """Seconds for which the system may go on computing after an answer, and between two looks at it."""
 _IN_VAIN = 3
-"""So many such waits, one after the other, show that it is never idle."""
+"""The number of fruitless waits in a row after which a system counts as never idle."""
 _FOR_A_MAIL = 5.0
 """Seconds for which a step waits for a mail."""
 _MANY_TABLES = 50
