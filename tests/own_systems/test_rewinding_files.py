@@ -78,6 +78,28 @@ def test_sqlite_is_rewound_under_an_open_connection(volume, database):
     assert database.execute("PRAGMA integrity_check").fetchall() == [("ok",)]
 
 
+def test_a_rewind_leaves_prepared_statements_valid(volume, database):
+    """Otherwise each takes the write lock once in vain, which looks like a further transaction."""
+    prepared = []
+    database.execute("CREATE TABLE t (n)")
+    database.set_authorizer(lambda action, *_: prepared.append(action) or sqlite3.SQLITE_OK)
+    empty = volume.mark()
+    for _ in range(3):
+        database.execute("INSERT INTO t VALUES (1)")
+        assert volume.rewind(empty) == ""
+        assert database.execute("SELECT * FROM t").fetchall() == []
+    assert prepared.count(sqlite3.SQLITE_INSERT) == 1
+
+
+def test_a_rewind_to_another_schema_is_noticed_by_an_open_connection(volume, database):
+    database.execute("CREATE TABLE t (n)")
+    narrow = volume.mark()
+    database.execute("ALTER TABLE t ADD COLUMN m")
+    assert len(database.execute("SELECT * FROM t").description) == 2
+    assert volume.rewind(narrow) == ""
+    assert len(database.execute("SELECT * FROM t").description) == 1
+
+
 def test_comparing_only_the_changed_pages_misses_no_row(volume, database):
     database.executescript("PRAGMA secure_delete = off; CREATE TABLE t (id INTEGER PRIMARY KEY, text)")
     chance, states = random.Random(1), [(volume.mark(), set())]

@@ -116,7 +116,26 @@ def _back_up(copy: str, root: str, path: str) -> None:
             _inside(root) if root else contextlib.nullcontext(),
             contextlib.closing(sqlite3.connect(address, timeout=LOCK_SECONDS, uri=True)) as target,
         ):
-            source.backup(target, progress=refuse_to_wait)
+            with _same_schema_version(target):
+                source.backup(target, progress=refuse_to_wait)
+
+
+@contextlib.contextmanager
+def _same_schema_version(database: sqlite3.Connection) -> Iterator[None]:
+    """Keep the version of a schema that stays as it is.
+
+    A backup raises that version.  Each statement that the application has prepared would then take the write
+    lock once in vain, and a fault that counts transactions would strike the wrong one.
+    """
+    database.text_factory = bytes
+    schema = "SELECT * FROM sqlite_master"
+    (version,) = database.execute("PRAGMA schema_version").fetchone()
+    before = database.execute(schema).fetchall()
+    yield
+    with database:
+        database.execute("BEGIN IMMEDIATE")
+        if database.execute(schema).fetchall() == before:
+            database.execute(f"PRAGMA schema_version = {version}")
 
 
 @contextlib.contextmanager
