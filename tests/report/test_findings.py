@@ -4,6 +4,7 @@ The record is a quick run of an application that checks a seat in Redis, takes i
 
 import gzip
 import json
+import re
 import subprocess
 from pathlib import Path
 from types import SimpleNamespace
@@ -22,17 +23,18 @@ from polyarch.diagnosis.checks.writes.kinds import races
 from polyarch.diagnosis.checks.writes.notes import Notes
 from polyarch.diagnosis.checks.writes.results import _distinct
 from polyarch.diagnosis.engine.scope import Scope
-from polyarch.diagnosis.findings.record import ChangedRow, Diagnosis, Location
+from polyarch.diagnosis.findings.record import ChangedRow, Diagnosis, Location, Reached
 from polyarch.diagnosis.lab.runner.plans import Sent
 from polyarch.diagnosis.oracle.call_records import Gap
 from polyarch.diagnosis.oracle.call_records import Tested as Counted
 from polyarch.diagnosis.oracle.usual.facts import facts_of
+from polyarch.own_systems.exploring.submitting import refusal
 from polyarch.own_systems.feeds.feed import Change
 from polyarch.report.own_system.closing import closing
 from polyarch.report.own_system.findings import also_seen, by_cause
 from polyarch.report.own_system.for_ci import junit_xml
 from polyarch.report.own_system.sarif import sarif_json
-from polyarch.report.own_system.writes import gap_sentences
+from polyarch.report.own_system.writes import gap_sentences, requests_grid
 
 FOUND = msgspec.json.decode(
     gzip.decompress(Path(__file__).with_name("seats.json.gz").read_bytes()), type=Diagnosis
@@ -100,6 +102,31 @@ def test_the_answer_of_break_fits_50_lines_however_large_the_application(words, 
     assert all("FOUND" in row for row in rows)
     assert f"more kinds of write ({20 - len(rows)} with FOUND, 20 with warn, 50 with ?)" in "\n".join(lines)
     assert sum(line.startswith("POST /") for line in found.text(full=True).splitlines()) >= 200
+
+
+@pytest.mark.parametrize(
+    ("cause", "warned"), [("not-atomic", ["partial"]), ("repeated-mail", ["twice"]), ("crash-at-call", [])]
+)
+def test_the_table_does_not_clear_what_a_risk_has_shown(cause, warned):
+    risk = replace(PARTIAL, kind="risk", cause=cause, severity="warning")
+    grid = requests_grid(replace(FOUND, findings=(risk,)))
+    row = next(row for row in grid.rows if row[0] == risk.request)
+    assert [kind for kind, cell in zip(grid.names[1:], row[1:]) if cell.text == "warn"] == warned
+
+
+def test_a_long_finding_keeps_its_damage_and_whole_words():
+    evidence = f"If {'something happens and ' * 40}so on, the stock does not fall."
+    long = replace(RACE, evidence=evidence)
+    others = [replace(long, request=f"POST /{'x' * 150}/{number}") for number in range(3)]
+    said = " ".join(replace(FOUND, only_writes=True, findings=(long, *others)).text().split())
+    before, after = re.search(r"If something.*? (\S+) … (\S+) .*the stock does not fall\.", said).groups()
+    assert {before, after} <= {"something", "happens", "and"}
+
+
+def test_a_form_that_only_fails_is_named_in_the_short_answer():
+    missed = {"POST /new": refusal(SimpleNamespace(status=500), ""), "POST /a": "it was refused with 403"}
+    found = replace(FOUND, only_writes=True, reached=Reached(tables={"seats": ()}, missed=missed))
+    assert "The explorer got only a server error from POST /new." in " ".join(found.text().split())
 
 
 def test_damage_to_what_users_entered_comes_before_a_history_that_a_page_shows():

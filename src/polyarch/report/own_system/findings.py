@@ -283,7 +283,8 @@ def _explained(
         yield from _story(finding.story, width, frames=2 if room else None)
     else:
         yield from _story(_at_the_cause(finding), width, frames=1)
-    texts = [f"{finding.evidence} {also_seen(group)}"]
+    whole = f"{finding.evidence} {also_seen(group)}"
+    texts = [whole if shortened_to(whole, room) == whole else finding.evidence]
     if is_detailed:
         texts.append(without_ignoring(finding.advice.replace(NOT_TRIED, "")) if room else finding.advice)
     for text in filter(None, texts):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import io
+import re
 from collections.abc import Iterable, Sequence
 
 from rich.console import Console, RenderableType
@@ -16,6 +17,8 @@ _ANSWER, _WARNINGS, _CELL = 6, 4, 7
 _ROWS = 10
 _FIRST = 0.6
 """The share of the tables' lines that the first of them gets before the others get any."""
+_FIRST_WORD, _LAST_WORD = re.compile(r"^\S{0,20} "), re.compile(r" \S{0,20}$")
+"""What a cut leaves of a word.  A part of a longer one, such as an address, still tells something."""
 _MORE = "What follows was shortened; --full prints all of it."
 
 
@@ -75,8 +78,10 @@ class _Table:
 
 def cut(text: str, most: int) -> str:
     """A long text loses its middle, because its end says what has happened.  A command stays whole."""
-    is_whole = len(text) <= most or text.startswith("polyarch ")
-    return text if is_whole else f"{text[: most // 2]} … {text[-most // 2 :]}"
+    if len(text) <= most or text.startswith("polyarch "):
+        return text
+    head, tail = text[: most // 2], text[-most // 2 :]
+    return f"{_LAST_WORD.sub('', head)} … {_FIRST_WORD.sub('', tail)}"
 
 
 def _first(texts: Sequence[str], room: int, width: int, gap: int, what: str) -> list[str]:

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from rich.console import RenderableType
 from rich.text import Text
 
-from polyarch.diagnosis.findings.record import OF_WRITES, Diagnosis
+from polyarch.diagnosis.findings.record import OF_WRITES, Diagnosis, Finding
 from polyarch.diagnosis.lab.stores import counted
 from polyarch.diagnosis.oracle.aims import AT_A_CALL, AT_CALLS
 from polyarch.diagnosis.oracle.call_records import Calls, Gap, ignoring
@@ -33,6 +33,8 @@ _CELLS = {
     "open": Cell("?"),
     "untried": Cell("-", "quiet"),
 }
+_OTHER_RISKS = {"repeated-mail": "twice", "half-repeat": "twice", "crash-at-call": "stuck"}
+"""By cause, the kinds of the risks at a call that are not about half-done work."""
 _WORST_FIRST = ("found", "warning", "open")
 _COLUMNS = "race: wrong after an overlap; twice: done twice; partial: half done; lost: confirmed but missing"
 
@@ -63,10 +65,19 @@ def requests_grid(found: Diagnosis) -> Grid:
 
 def _cell(found: Diagnosis, request: str, kind: str) -> str:
     verdict = found.verdict(request, kind)
-    own = (one for one in found.findings or () if one.kind == kind and request in (one.request, one.other))
-    if verdict == "found" and all(finding.severity == "warning" for finding in own):
+    about_it = (one for one in found.findings or () if request in (one.request, one.other))
+    own = [finding for finding in about_it if _column_of(finding) == kind]
+    are_mild = all(finding.severity == "warning" or finding.kind == "risk" for finding in own)
+    if verdict in ("found", "ok") and own and are_mild:
         return "warning"
     return verdict
+
+
+def _column_of(finding: Finding) -> str:
+    """A risk at a call is a milder form of damage, such as half-done work that a retry completes."""
+    if finding.kind == "risk" and finding.call:
+        return _OTHER_RISKS.get(finding.cause, "partial")
+    return finding.kind
 
 
 def repair_sentences(found: Diagnosis) -> list[str]:
