@@ -115,9 +115,9 @@ def _back_up(copy: str, root: str, path: str) -> None:
         with (
             _inside(root) if root else contextlib.nullcontext(),
             contextlib.closing(sqlite3.connect(address, timeout=LOCK_SECONDS, uri=True)) as target,
+            _same_schema_version(target),
         ):
-            with _same_schema_version(target):
-                source.backup(target, progress=refuse_to_wait)
+            source.backup(target, progress=refuse_to_wait)
 
 
 @contextlib.contextmanager

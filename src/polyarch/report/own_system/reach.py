@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Sequence
 
 from polyarch.diagnosis.findings.record import Diagnosis, Reached
@@ -11,7 +10,8 @@ from polyarch.report.figures import counted, several
 
 _NAMED = 3
 """What was not reached is named up to this number, and then counted."""
-_SERVER_ERROR = re.compile(r"it was refused with 5")
+_SERVER_ERROR = "it was refused with 5"
+"""How the explorer's reason begins for a status from 500 to 599."""
 
 
 def reach_sentences(found: Diagnosis) -> list[str]:
@@ -38,7 +38,7 @@ def reach_sentences(found: Diagnosis) -> list[str]:
         sentences.append(f"Not reached: {_some(unwritten)}, as well as {requests}.")
     elif left := unwritten or [*reached.missed]:
         sentences.append(f"Not reached: {_some(left)}.")
-    if failing := [name for name, reason in reached.missed.items() if _SERVER_ERROR.match(reason)]:
+    if failing := [name for name, reason in reached.missed.items() if reason.startswith(_SERVER_ERROR)]:
         sentences.append(f"The explorer got only a server error from {_some(failing)}.")
     return [" ".join(sentences)]
 
