@@ -59,3 +59,30 @@ def test_a_page_that_anybody_can_ask_for_still_counts(line):
 def test_a_link_counts_if_a_later_page_gives_it():
     said = afterwards(survey(), "GET /responses", "GET /confirm/{token}")
     assert said == ("error", "Afterwards GET /confirm/* answers 500.")
+
+
+def comments(system, path, fields):
+    """An API that answers with an id.  Editing a row that does not exist crashes."""
+    if path == "/new":
+        system.write("threads", "1", cents=7)
+        system.write("comments", "1", cents=7)
+        return {"id": 1}
+    if not system.table("comments"):
+        return 500
+    system.write(path.split("/")[1], "1", cents=8)
+    return {}
+
+
+@pytest.mark.parametrize(
+    ("line", "said"),
+    [
+        ("PUT /comments/1", ("warning", "")),
+        ("PUT /threads/1", ("error", "Afterwards PUT /threads/1 answers 500.")),
+    ],
+)
+def test_nobody_edits_a_row_whose_id_only_the_failed_request_would_have_given(line, said):
+    system = PaperSystem(comments)
+    system.show("POST /new")
+    system.show(line)
+    findings = system.test(faults.KIND, quick=False, ways=["mute"]).record.findings
+    assert [(finding.severity, finding.afterwards) for finding in findings] == [said]

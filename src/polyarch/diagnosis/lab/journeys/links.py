@@ -9,6 +9,7 @@ from polyarch.core import Response
 from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.oracle.checkers.sequences import stored_values
 from polyarch.diagnosis.oracle.observation import Observation
+from polyarch.diagnosis.oracle.usual.facts import Place, place_of
 
 
 class Links:
@@ -31,6 +32,8 @@ class Links:
     def lack(self, step: Shown, substitutes: Mapping[str, str]) -> bool:
         """Whether a step needs something that its person has not got."""
         for source, has_failed in self._sources.items():
+            if has_failed and self._edits_an_unmade_row(step, source):
+                return True
             for value in self._needs(step, source, has_failed=has_failed):
                 if _is_first_given_by(source, value) and not self._is_at_hand(value, substitutes):
                     return True
@@ -41,10 +44,16 @@ class Links:
         After a success only a path counts, since an old token in a form may well be valid."""
         parts = ("path", "query", "field") if has_failed else ("path",)
         yield from (slot.value for slot in step.tokens if slot.part in parts)
-        path = unquote(step.sent.target.partition("?")[0])
+        path = _path_of(step)
         unmade = _new_numbers(source.seen) - _new_numbers(self._seen)
         if not unmade.isdisjoint(path.split("/")):
             yield path
+
+    def _edits_an_unmade_row(self, step: Shown, source: Shown) -> bool:
+        """The client of an API gets only the id, and builds the path itself."""
+        ids = _path_of(step).split("/")
+        edited = {(place_of(row), row.key) for row in step.seen.changes if row.before and row.key in ids}
+        return bool(edited) and edited <= _new_rows(source.seen) - _new_rows(self._seen)
 
     def _is_at_hand(self, value: str, substitutes: Mapping[str, str]) -> bool:
         """Whether a person has this value, or could guess it because the experiment has stored it again."""
@@ -60,8 +69,16 @@ def _is_first_given_by(source: Shown, value: str) -> bool:
     return not any(value in step.text or value in _text_of(step.response) for step in earlier)
 
 
+def _path_of(step: Shown) -> str:
+    return unquote(step.sent.target.partition("?")[0])
+
+
+def _new_rows(seen: Observation) -> set[tuple[Place, str]]:
+    return {(place_of(change), change.key) for change in seen.changes if change.before is None}
+
+
 def _new_numbers(seen: Observation) -> set[str]:
-    return {change.key for change in seen.changes if change.before is None and change.key.isdecimal()}
+    return {key for _, key in _new_rows(seen) if key.isdecimal()}
 
 
 def _text_of(response: Response) -> str:
