@@ -273,7 +273,9 @@ def test_a_quick_run_ends_a_request_between_a_file_and_its_row():
         system.rows[f"/media/{len(system.rows)}.csv", ""] = {"size": 7}
         system.write("attachments", name="a.csv")
 
-    assert shown(serve).test().record.verdict(PAY, "partial") == "found"
+    record = shown(serve).test().record
+    assert record.verdict(PAY, "partial") == "found"
+    assert record.findings[0].advice.startswith("A transaction does not cover files")
 
 
 def test_any_chosen_fault_comes_with_the_repeats():

@@ -100,6 +100,10 @@ _ONE_STEP = {
     SQLITE: "a unique constraint, a conditional update, or one transaction that starts with BEGIN IMMEDIATE",
 }
 _ELSEWHERE = "a unique key, a conditional write, or a lock on what was read"
+_FILE = (
+    "A transaction does not cover files: undo the change to the file if the request fails, or record the "
+    "intent first and let a later step complete or undo it."
+)
 _RESENT = (
     "{caller} sends the statement again, although it may have been applied. Retry only reads after a lost "
     "connection, or give each write a unique key."
@@ -159,6 +163,8 @@ def finding_of(result: Result, repeat: Repeat) -> Finding:
     advice = _ADVICE[cause].format(caller=service, callee=result.aims[0].call.callee)
     if cause == "retry" and _is_resent_statement(result):
         advice = _RESENT.format(caller=service)
+    if cause == "not-atomic" and any(item.kind.unit == "file" for item in result.judgement.right):
+        advice = _FILE
     repair = " The user's retry completes it." if result.is_repaired else ""
     if failed := result.request.usual.about_failed_jobs(result.seen):
         repair += f" {failed}"
