@@ -50,3 +50,12 @@ def test_a_program_that_cannot_be_held_is_neither_blamed_nor_cleared(project, mo
     (gap,) = found.calls.gaps
     assert gap.kinds == ("race",)
     assert "web does not wait for SQLite's lock" in gap.reason
+
+
+def test_a_server_that_answers_one_request_at_a_time_is_told_to_add_a_worker(project):
+    app = project / "app.py"
+    app.write_text(app.read_text().replace("ThreadingHTTPServer", "HTTPServer"))
+    found = pa.break_(project, on="local", tests=f"python3 {project}/use.py careful")
+    assert not found.findings
+    (gap,) = found.calls.gaps
+    assert "try a second worker process" in gap.reason

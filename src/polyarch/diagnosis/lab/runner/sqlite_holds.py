@@ -22,7 +22,10 @@ from polyarch.diagnosis.oracle.usual.requests import Usual
 _ATTEMPTS = 2
 """A new connection takes more read locks than a used one, and a busy machine may delay the other request."""
 _IMPATIENT = "{caller} does not wait for SQLite's lock, so it could not be held before {name}"
-_BLOCKED = "{caller} does not answer the other request while the first waits for SQLite"
+_BLOCKED = (
+    "{caller} does not answer the other request while the first waits for SQLite, so try a second worker "
+    "process"
+)
 _COLLIDED = "one of them gets a server error, but a background write to SQLite may have caused it"
 
 
