@@ -76,7 +76,8 @@ def break_(
     ] = None,
     resend: options.Resend = False,
     time_limit: Annotated[
-        str | None, Option(help="Begin no experiment after this time.  [default: 30min]")
+        str | None,
+        Option(help="Begin no experiment after this time.  Exploring does not count.  [default: 30min]"),
     ] = None,
     workers: Annotated[
         str | None, Option(help="Copies that share the experiments.  [default: as cores and memory allow]")
