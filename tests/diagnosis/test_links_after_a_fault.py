@@ -69,7 +69,9 @@ def comments(system, path, fields):
         return {"id": 1}
     if not system.table("comments"):
         return 500
-    system.write(path.split("/")[1], "1", cents=8)
+    system.write(path.split("/")[1], "1", cents=8 + len(fields))
+    if "closes" in fields:
+        system.write("threads", "1", cents=0)
     return {}
 
 
@@ -84,5 +86,6 @@ def test_nobody_edits_a_row_whose_id_only_the_failed_request_would_have_given(li
     system = PaperSystem(comments)
     system.show("POST /new")
     system.show(line)
+    system.show("PATCH /comments/1", {"closes": True})
     findings = system.test(faults.KIND, quick=False, ways=["mute"]).record.findings
-    assert [(finding.severity, finding.afterwards) for finding in findings] == [said]
+    assert [(one.severity, one.afterwards) for one in findings if one.request == "POST /new"] == [said]

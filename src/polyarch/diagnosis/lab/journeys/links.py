@@ -20,6 +20,8 @@ class Links:
         self._answers: list[Response] = []
         self._sources: dict[Shown, bool] = {}
         """The steps that may not have given what they gave in the journey, and whether each has failed."""
+        self._unmade_paths: set[str] = set()
+        """The paths that name a row which a failed request did not make."""
 
     def note(self, response: Response) -> None:
         """Take the links of an answer."""
@@ -33,11 +35,11 @@ class Links:
         """Whether a step needs something that its person has not got."""
         for source, has_failed in self._sources.items():
             if has_failed and self._edits_an_unmade_row(step, source):
-                return True
+                self._unmade_paths.add(_path_of(step))
             for value in self._needs(step, source, has_failed=has_failed):
                 if _is_first_given_by(source, value) and not self._is_at_hand(value, substitutes):
                     return True
-        return False
+        return _path_of(step) in self._unmade_paths
 
     def _needs(self, step: Shown, source: Shown, *, has_failed: bool) -> Iterator[str]:
         """The values that a step needs: its tokens, and its path if that names a row which was not made.
