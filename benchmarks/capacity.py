@@ -16,10 +16,13 @@ import sys
 import tempfile
 import time
 import urllib.request
+from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
 import yaml
 
+from common import arguments, emit, environment
 from polyarch.own_systems.readers.compose import read_compose
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -37,9 +40,8 @@ def by_scale(folder: Path, page: str, seconds: int) -> tuple[float, int]:
     words += ["--ask", f"GET {page}", "--duration", str(seconds), "--json", "scale.json"]
     said = ""
     with subprocess.Popen(
-        words, cwd=folder, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-        preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
-    ) as scale:  # fmt: skip
+        words, cwd=folder, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+    ) as scale:
         for line in scale.stdout:
             said += line
             if "in the first round" in line:
@@ -106,11 +108,9 @@ def by_wrk(folder: Path, page: str, seconds: int, clients: int) -> float:
     )
 
 
-def compare(names: list[str], seconds: int, scratch: Path) -> None:
+def compare(names: list[str], seconds: int, scratch: Path) -> Iterator[dict[str, Any]]:
     (scratch / "hosts").write_text("127.0.0.1 localhost db\n")
     subprocess.check_call(["ip", "link", "set", "lo", "up"])
-    print("| application | request | clients | `scale` (/s) | wrk (/s) | difference |")
-    print("|---|---|---:|---:|---:|---:|")
     for name in names:
         folder, page = shutil.copytree(ROOT / "tests/real/projects" / name, scratch / name), PAGES[name]
         if name == "gitea":  # skip its installer
@@ -123,12 +123,16 @@ def compare(names: list[str], seconds: int, scratch: Path) -> None:
         except (OSError, subprocess.CalledProcessError) as error:
             sys.exit(f"{(folder / 'log').read_text()[-2000:]}\n{name}: {error}")
         subprocess.check_call(["umount", "/etc/hosts"])
-        figures = f"{clients} | {ours:.0f} | {theirs:.0f} | {100 * (ours / theirs - 1):+.0f} %"
-        print(f"| {name} | `GET {page}` | {figures} |", flush=True)
+        yield {
+            "application": name.title(),
+            "`scale`, requests/s": round(ours),
+            "wrk, requests/s": round(theirs),
+            "difference": f"{100 * (ours / theirs - 1):+.0f} %",
+        }
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
+    parser = arguments(__doc__, runs=1)
     parser.add_argument("--only", action="append", choices=PAGES)
     parser.add_argument("--seconds", type=int, default=10, help="of each measurement")
     parser.add_argument("--inside", action="store_true", help=argparse.SUPPRESS)
@@ -139,8 +143,16 @@ def main() -> None:
         os.environ["PATH"] = f"{PROGRAMS}/bin:{os.environ['PATH']}:/usr/sbin:{PROGRAMS}/conda/bin"
         private = ["unshare", "--net", "--mount", *(["--map-root-user"] if os.geteuid() else [])]
         os.execvp("unshare", [*private, sys.executable, *sys.argv, "--inside"])
+    # A job in the background ignores SIGINT, and the programs that it starts would inherit that.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
     with tempfile.TemporaryDirectory() as scratch:
-        compare(given.only or list(PAGES), given.seconds, Path(scratch))
+        rows = [*compare(given.only or list(PAGES), given.seconds, Path(scratch))]
+    record = {
+        "environment": environment(),
+        "note": f"Each row is one run of {given.seconds} s.",
+        "rows": rows,
+    }
+    emit(given, record, "Measured capacity", [*rows[0]], [[*map(str, row.values())] for row in rows])
 
 
 if __name__ == "__main__":

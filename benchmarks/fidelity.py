@@ -9,16 +9,8 @@ the two live runs differ by, and which error the prediction stated.
 
 ``predictions.py`` does the same for users' own systems.
 
-The model was developed without ``quorum`` and ``session_store``.  These are their results on a virtual
-machine with two AMD EPYC cores.  Throughput is that of 32 clients, and latency is measured at 30 % of it.
-
-    calibrated                predicted  figure          simulated  live     error  runs differ  stated
-    quorum, 5 servers         3 servers  throughput      3,874/s    4,288/s  -10 %  1 %          12 %
-                                         median latency  1.78 ms    1.45 ms  +23 %  1 %          21 %
-                              9 servers  throughput      2,737/s    2,368/s  +16 %  3 %          12 %
-                                         median latency  1.60 ms    1.35 ms  +19 %  6 %          21 %
-    session_store, 3 servers  6 servers  throughput      2,830/s    2,623/s  +8 %   0 %          13 %
-                                         median latency  1.78 ms    1.68 ms  +6 %   9 %          18 %
+The model was developed without ``quorum`` and ``session_store``.  Throughput is that of 32 clients, and
+latency is measured at 30 % of it.
 """
 
 from __future__ import annotations

@@ -6,21 +6,6 @@ Each known flaw is searched for in ``--runs`` runs with different seeds, and eac
 ``--rounds`` rounds; run it beside other work to see a busy machine.  Times count from the start of the
 command.  It needs etcd, Redis and PostgreSQL.  The row "checker" times ``polyarch verify`` on 100,000
 generated transactions.
-
-These results are from etcd 3.4, Redis 7.0 and PostgreSQL 15 on ``local``, on two busy AMD EPYC cores.  The
-searches ran with ``--jobs 2``, and held PostgreSQL to all isolation levels.  Times are the median and the
-longest.
-
-    flaw                                   options    found             finding     end
-    etcd, serializable reads: stale reads             in 20 of 20 runs  19 s, 26 s  36 s, 43 s
-    Redis with Sentinel: lost writes       --runs 4   in 4 of 4 runs    42 s, 46 s  65 s, 68 s
-    PostgreSQL, read committed: G-single   --runs 10  in 10 of 10 runs  27 s, 30 s  38 s, 44 s
-    PostgreSQL, repeatable read: G2-item   --runs 10  in 10 of 10 runs  25 s, 28 s  35 s, 40 s
-
-    sound configuration            options      rounds  faults  operations  alarms
-    etcd, default reads                         200     315     63,555      none
-    one Redis, appendfsync always  --rounds 30  30      49      11,014      none
-    PostgreSQL, serializable       --rounds 40  40      67      36,682      none
 """
 
 from __future__ import annotations

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import json
 import re
+import statistics
 from collections import Counter
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -26,6 +27,8 @@ APPLICATIONS = {
     "wordpress": "WordPress, in PHP",
     "library": "a small library in Spring Boot, written for this",
 }
+RELEASED = ("kinto", "wordpress", "gitea", "oscar")
+FIGURES = {"capacity": "capacity", "p50": "median latency"}
 SIMULATED = {
     "pairs 1,000": "1,000 pairs of client and server",
     "pairs 100,000": "100,000 pairs",
@@ -81,6 +84,47 @@ def planned_capacity(record: Record) -> Rows:
         }
 
 
+def predictions(record: Record) -> Rows:
+    """The errors of the predictions that were made, and the number of those that were refused."""
+    for group in "small", "released":
+        own = [one for one in record["figures"] if (one["application"] in RELEASED) == (group == "released")]
+        for figure, entries in grouped(own, "figure").items():
+            errors = [abs(one["error"]) for one in entries if one["error"] is not None]
+            yield {
+                "applications": group,
+                "figure": FIGURES[figure],
+                "predicted": [len(errors), len(entries)],
+                "median error": f"{100 * statistics.median(errors):.0f} %",
+                "worst error": f"{100 * max(errors):.0f} %",
+            }
+
+
+def fidelity(record: Record) -> Rows:
+    """The error of each figure of each arrangement."""
+    for name, entries in grouped(record["figures"], "arrangement").items():
+        errors = {f"error of {FIGURES[one['figure']]}": f"{100 * one['error']:+.0f} %" for one in entries}
+        yield {"arrangement": f"`{name}`", **errors}
+
+
+def stores(record: Record) -> Rows:
+    """The outcome for each configuration, without its times."""
+    for name, result in record["results"].items():
+        if name != "checker":
+            yield {"configuration": name, "result": result.partition(";")[0]}
+
+
+def published_sizings(record: Record) -> Rows:
+    """How many plans are near the published figure."""
+    ratios = [sizing["ratio"] for sizing in record["sizings"].values()]
+    yield {
+        "sizings": len(ratios),
+        "matched within a factor of two": sum(0.5 <= ratio <= 2 for ratio in ratios if ratio),
+        "plans below half": sum(ratio < 0.5 for ratio in ratios if ratio),
+        "plans above double": sum(ratio > 2 for ratio in ratios if ratio),
+        "without an exact figure": ratios.count(None),
+    }
+
+
 def simulator(record: Record) -> Rows:
     """The compiled kernel's rates."""
     for name, work in SIMULATED.items():
@@ -102,8 +146,12 @@ def overlays(record: Record) -> Rows:
 
 
 TABLES: dict[str, Callable[[Record], Rows]] = {
-    table.__name__: table for table in (reports, released, planned_capacity, simulator, overlays)
-}
+    table.__name__: table
+    for table in (
+        reports, released, planned_capacity, predictions, fidelity, stores, published_sizings, simulator,
+        overlays,
+    )
+}  # fmt: skip
 
 
 def cell(value: Any) -> str:
@@ -115,11 +163,10 @@ def cell(value: Any) -> str:
 
 def conditions(record: Record) -> str:
     """The hardware and the Python of a run, and its note."""
-    sentence = "The hardware was not recorded."
-    if machine := record.get("environment"):
-        processor = f" ({machine['processor']})" if machine.get("processor") else ""
-        release = ".".join(machine["python"].split(".")[:2])
-        sentence = f"Measured on {machine['cores']} cores{processor}, with Python {release}."
+    machine = record["environment"]
+    processor = f" ({machine['processor']})" if machine.get("processor") else ""
+    release = ".".join(machine["python"].split(".")[:2])
+    sentence = f"Measured on {machine['cores']} cores{processor}, with Python {release}."
     return f"{sentence} {record.get('note', '')}".strip()
 
 

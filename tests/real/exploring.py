@@ -12,7 +12,7 @@ from pathlib import Path
 
 from checkouts import check_out
 from users import SEEDED
-from yardstick import polyarch, record_in
+from yardstick import TITLES, polyarch, record_in, write_figures
 
 from polyarch.own_systems.exploring.addresses import are_alike, route_of
 
@@ -53,19 +53,21 @@ def explore(name, keep, time_limit):
     return record_in(folder, "explored")
 
 
-def summary(record):
+def figures(name, record):
     reached = record.reached
-    names = (re.split(r"\?| \(", name)[0] for name in reached.writes)
+    writes = (re.split(r"\?| \(", write)[0] for write in reached.writes)
     routes = []
-    for route in sorted(route_of(name) for name in names if not name.startswith("GET ")):
+    for route in sorted(route_of(write) for write in writes if not write.startswith("GET ")):
         if not any(are_alike(route, known) for known in routes):
             routes.append(route)
     failed = {*record.dropped, *(gap.request for gap in record.calls.gaps if "of the journey" in gap.reason)}
-    tables = sum(map(bool, reached.tables.values()))
-    return (
-        f"{len(routes)} routes, {len(reached.writes)} kinds, {tables} of {len(reached.tables)} tables, "
-        f"{reached.requests} requests in {reached.seconds:.0f} s; {len(failed)} steps fail in the replay"
-    )
+    return {
+        "application": TITLES.get(name, name.title()),
+        "routes with a write": len(routes),
+        "tables changed": [sum(map(bool, reached.tables.values())), len(reached.tables)],
+        "steps that fail in the replay": len(failed),
+        "seconds of exploring": round(reached.seconds),
+    }
 
 
 def main():
@@ -74,13 +76,15 @@ def main():
     parser.add_argument("--keep", type=Path, default=Path("out/explored"), help="the folder for the projects")
     parser.add_argument("--time-limit", default="1s", help="for the experiments after the exploration")
     given = parser.parse_args()
-    failed = []
+    rows, failed = [], []
     for name in given.applications:
         record = explore(name, given.keep.resolve(), given.time_limit)
         if record and record.reached.writes:
-            print(f"{name} ({BY_HAND[name]} kinds by hand): {summary(record)}", flush=True)
+            rows.append(figures(name, record))
+            print(f"{BY_HAND[name]} kinds by hand; explored: {rows[-1]}", flush=True)
         else:
             failed.append(name)
+    write_figures(given.keep / "exploring.json", rows, "Each row is one run.")
     return f"Nothing was reached in {', '.join(failed)}" if failed else 0
 
 

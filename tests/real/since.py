@@ -15,7 +15,7 @@ from checkouts import HERE
 from moves import CELLS
 from rich.console import Console
 from rich.table import Table
-from yardstick import polyarch, record_in
+from yardstick import TITLES, polyarch, record_in, write_figures
 
 from releases import CHOICES, PAIRS, ROLLBACK, ROLLS_OUT, STAGES, environment_of, image_of, lay_out, verdict
 
@@ -48,7 +48,7 @@ def main():
     table = Table(
         "", "since", "truth", "verdict", "rolls back", "verdict", "seconds", "beside starts", box=None
     )
-    wrong, cleared = [], []
+    rows, wrong, cleared = [], [], []
     for choice in given.pairs:
         print(f"{choice} …", flush=True)
         name, _, on = choice.partition(":")
@@ -57,10 +57,14 @@ def main():
         found = verdict(works) if works else "no answer"
         rollback = CELLS["yes" if pair.rolls_back else "no"], CELLS[works.get(ROLLBACK, "untried")]
         table.add_row(choice, pair.old, pair.truth, found, *rollback, f"{seconds:.0f}", beside)
+        title = TITLES.get(pair.application, pair.application.title())
+        upgrade = f"{title} {pair.old} to {name.rpartition('-')[2]}"
+        rows.append({"upgrade": upgrade, "without Polyarch": pair.truth, "`--since`": found})
         if found != pair.truth:
             wrong.append(choice)
             cleared += [choice] if found == ROLLS_OUT else []
     Console(markup=False, width=120).print(table)
+    write_figures(given.keep / "upgrades.json", rows, "Each row is one run.")
     print(f"The projects, answers and records are in {given.keep}.")
     if cleared:
         return f"These are unsafe, but were cleared: {', '.join(cleared)}"

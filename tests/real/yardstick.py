@@ -126,9 +126,8 @@ def figures(name, folder):
     }
 
 
-def write_figures(names, keep, file):
-    note = "Each row is one run with `--tests`, and its seconds begin at the end of the journey."
-    rows = [figures(name, keep / name) for name in names if name in NAMES and record_in(keep / name, "tests")]
+def write_figures(file, rows, note):
+    """A record for ``docs/figures``."""
     environment = {"python": platform.python_version(), "cores": cores()}
     file.write_text(json.dumps({"environment": environment, "note": note, "rows": rows}, indent=2) + "\n")
 
@@ -163,7 +162,12 @@ def main():
             table.add_row(choice, *row)
             failed += [] if is_good else [f"{choice} ({row[0]})"]
     Console(markup=False, width=shutil.get_terminal_size((130, 24)).columns).print(table)
-    write_figures(given.applications, given.keep, given.keep / "released.json")
+    answered = (
+        name for name in given.applications if name in NAMES and record_in(given.keep / name, "tests")
+    )
+    rows = [figures(name, given.keep / name) for name in answered]
+    note = "Each row is one run with `--tests`, and its seconds begin at the end of the journey."
+    write_figures(given.keep / "released.json", rows, note)
     print(f"The drafts, answers and records are in {given.keep}.")
     return f"These fall short: {', '.join(failed)}" if failed else 0
 
