@@ -16,9 +16,7 @@ import sys
 import tempfile
 import time
 import urllib.request
-from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
 import yaml
 
@@ -108,31 +106,37 @@ def by_wrk(folder: Path, page: str, seconds: int, clients: int) -> float:
     )
 
 
-def compare(names: list[str], seconds: int, scratch: Path) -> Iterator[dict[str, Any]]:
-    (scratch / "hosts").write_text("127.0.0.1 localhost db\n")
-    subprocess.check_call(["ip", "link", "set", "lo", "up"])
-    for name in names:
-        folder, page = shutil.copytree(ROOT / "tests/real/projects" / name, scratch / name), PAGES[name]
+def compare(name: str, seconds: int) -> tuple[float, float]:
+    """Requests per second by ``scale`` and by wrk, on a fresh copy."""
+    with tempfile.TemporaryDirectory() as scratch:
+        folder = shutil.copytree(ROOT / "tests/real/projects" / name, Path(scratch, name))
         if name == "gitea":  # skip its installer
             with (folder / "app.ini").open("a") as settings:
                 settings.write("\n[security]\nINSTALL_LOCK = true\n")
-        ours, clients = by_scale(folder, page, seconds)
-        subprocess.check_call(["mount", "--bind", scratch / "hosts", "/etc/hosts"])  # in this namespace only
+        ours, clients = by_scale(folder, PAGES[name], seconds)
+        (hosts := Path(scratch, "hosts")).write_text("127.0.0.1 localhost db\n")
+        subprocess.check_call(["mount", "--bind", hosts, "/etc/hosts"])  # in this namespace only
         try:
-            theirs = by_wrk(folder, page, seconds, clients)
+            theirs = by_wrk(folder, PAGES[name], seconds, clients)
         except (OSError, subprocess.CalledProcessError) as error:
             sys.exit(f"{(folder / 'log').read_text()[-2000:]}\n{name}: {error}")
         subprocess.check_call(["umount", "/etc/hosts"])
-        yield {
-            "application": name.title(),
-            "`scale`, requests/s": round(ours),
-            "wrk, requests/s": round(theirs),
-            "difference": f"{100 * (ours / theirs - 1):+.0f} %",
-        }
+    return ours, theirs
+
+
+def row(name: str, seconds: int, runs: int) -> dict[str, str]:
+    """Each run is shown, because the speed of a virtual core varies from minute to minute."""
+    pairs = [compare(name, seconds) for _ in range(runs)]
+    return {
+        "application": name.title(),
+        "`scale`, requests/s": "; ".join(f"{ours:.0f}" for ours, _ in pairs),
+        "wrk, requests/s": "; ".join(f"{theirs:.0f}" for _, theirs in pairs),
+        "difference": "; ".join(f"{100 * (ours / theirs - 1):+.0f} %" for ours, theirs in pairs),
+    }
 
 
 def main() -> None:
-    parser = arguments(__doc__, runs=1)
+    parser = arguments(__doc__, runs=3)
     parser.add_argument("--only", action="append", choices=PAGES)
     parser.add_argument("--seconds", type=int, default=10, help="of each measurement")
     parser.add_argument("--inside", action="store_true", help=argparse.SUPPRESS)
@@ -145,14 +149,10 @@ def main() -> None:
         os.execvp("unshare", [*private, sys.executable, *sys.argv, "--inside"])
     # A job in the background ignores SIGINT, and the programs that it starts would inherit that.
     signal.signal(signal.SIGINT, signal.default_int_handler)
-    with tempfile.TemporaryDirectory() as scratch:
-        rows = [*compare(given.only or list(PAGES), given.seconds, Path(scratch))]
-    record = {
-        "environment": environment(),
-        "note": f"Each row is one run of {given.seconds} s.",
-        "rows": rows,
-    }
-    emit(given, record, "Measured capacity", [*rows[0]], [[*map(str, row.values())] for row in rows])
+    subprocess.check_call(["ip", "link", "set", "lo", "up"])
+    rows = [row(name, given.seconds, given.runs) for name in given.only or PAGES]
+    record = {"environment": environment(), "note": f"Each run takes {given.seconds} s.", "rows": rows}
+    emit(given, record, "Measured capacity", [*rows[0]], [[*one.values()] for one in rows])
 
 
 if __name__ == "__main__":
