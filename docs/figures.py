@@ -80,7 +80,9 @@ def planned_capacity(record: Record) -> Rows:
             "application": APPLICATIONS.get(name, name),
             "live": "; ".join(f"{run['per_s']:,.0f}" for run in runs),
             "plan": "; ".join(f"{run['predicted_per_s']:,.0f}" for run in runs),
-            "error": "; ".join(f"{100 * (run['predicted_per_s'] / run['per_s'] - 1):+.0f} %" for run in runs),
+            "error": "; ".join(
+                f"{100 * (run['predicted_per_s'] / run['per_s'] - 1):+z.0f} %" for run in runs
+            ),
         }
 
 
