@@ -10,12 +10,14 @@ from polyarch.diagnosis.lab.invariants import Invariants
 from polyarch.diagnosis.lab.runner.learning import IDLE, Request
 from polyarch.diagnosis.lab.runner.perform import VisitRunner
 from polyarch.diagnosis.lab.runner.plans import Patience, Plan, Sequel, no_patience, no_sequel
+from polyarch.diagnosis.lab.runner.recovery import RECOVERY
 from polyarch.diagnosis.oracle.checkers.pages import PageDifference, page_differences
 from polyarch.diagnosis.oracle.observation import Observation
+from polyarch.diagnosis.oracle.usual.facts import Place
 from polyarch.diagnosis.oracle.usual.requests import Usual, random_cells
 
 _QUEUED = 1.0
-"""Seconds for which a job that is still in its queue is awaited."""
+"""Seconds for which a job is awaited in a queue that may rightly keep it."""
 
 
 class References:
@@ -25,6 +27,8 @@ class References:
         self.runner, self.invariants = runner, invariants
         self._samples: dict[Plan, list[Observation]] = {}
         self._with_pages: dict[Plan, list[tuple[tuple[Request, ...], Observation]]] = {}
+        self._undrained: set[Place] = set()
+        """The queues for which an undisturbed run has waited in vain."""
 
     def samples(self, plan: Plan) -> list[Observation]:
         """Those so far.  A request on its own has its controls."""
@@ -44,9 +48,20 @@ class References:
 
     def perform(self, plan: Plan, patience: Patience, sequel: Sequel) -> Observation:
         """A new undisturbed run, which lasts until its late work is done."""
-        seen = self.runner.perform(plan, lambda seen: max(patience(seen), _late_work(plan, seen)), sequel)
+        seen = self.runner.perform(
+            plan, lambda seen: max(patience(seen), self._late_work(plan, seen)), sequel
+        )
+        self._undrained |= _backlog(plan, seen)
         self.invariants.excuse(f"{' and '.join(sent.request.name for sent in plan.sent)} are sent in a row")
         return seen
+
+    def _late_work(self, plan: Plan, seen: Observation) -> float:
+        """Other runs are judged by this one, so a slow worker must not leave it unfinished."""
+        if _backlog(plan, seen) - self._undrained:
+            return RECOVERY
+        if plan.awaits_a_worker(seen):
+            return IDLE
+        return _QUEUED if plan.sent[0].request.usual.has_queued(seen) else 0.0
 
     def page_differences(
         self, plans: Sequence[Plan], later: Sequence[Request], seen: Observation
@@ -82,7 +97,11 @@ def _as_far_as(seen: Observation, steps: Sequence[Request]) -> Observation:
     return replace(seen, pages=seen.pages[: len(steps)])
 
 
-def _late_work(plan: Plan, seen: Observation) -> float:
-    if plan.awaits_a_worker(seen):
-        return IDLE
-    return _QUEUED if plan.sent[0].request.usual.has_queued(seen) else 0.0
+def _backlog(plan: Plan, seen: Observation) -> set[Place]:
+    """The queues that hold something which none of the requests leaves there by itself."""
+    unusual, explained = set[Place](), set[Place]()
+    for usual in (sent.request.usual for sent in plan.sent):
+        queues = usual.backlog(seen)
+        unusual |= queues
+        explained |= usual.effect.places - queues
+    return unusual - explained

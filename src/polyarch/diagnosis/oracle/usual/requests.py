@@ -370,11 +370,15 @@ class Usual:
         return self._queues[fact.kind]
 
     def has_queued(self, seen: Observation) -> bool:
-        """Whether a run has left something unusual in a queue.  Rows are compared only if it has a queue."""
+        """Whether a run has left something unusual in a queue."""
+        return bool(self.backlog(seen))
+
+    def backlog(self, seen: Observation) -> set[Place]:
+        """The queues in which a run has left something unusual.  Rows are compared only if it has a queue."""
         changed = {(place_of(change), change.unit) for change in seen.changes}
         if not any(self._is_a_queue(Kind(place, "insert", "", unit)) for place, unit in changed):
-            return False
-        return any(map(self.is_queued, self.compare(seen).strays))
+            return set()
+        return {fact.kind.place for fact in self.compare(seen).strays if self.is_queued(fact)}
 
     def _is_a_queue(self, kind: Kind) -> bool:
         idle = [Call("", *call) for call in self.context.idle]
