@@ -1,15 +1,20 @@
 """What nodes declare of themselves, and how a recording keeps it."""
 
 import json
+from types import SimpleNamespace
 
+import msgspec
 import pytest
 
 import polyarch as pa
+from polyarch.core import Broken
 from polyarch.core.picture import Snapshot, has_picture, snapshot_of
+from polyarch.core.wire import FAILURE, REQUEST
 from polyarch.experiment import catalogue
 from polyarch.experiment.recording.format import Change, load_recording
 from polyarch.experiment.recording.pictures import pictured, sentence, thinned_changes
 from polyarch.report.view.telling import tell
+from polyarch.runtimes.local.observing import Observer, observed
 
 
 def recorded(folder, architecture, job=None, **options):
@@ -41,6 +46,24 @@ def test_a_repair_is_told_with_the_failed_call_that_caused_it(tmp_path, on):
     repairs = [line.text for line in tell(run).happened if "instead of peer-3" in line.text]
     assert repairs[0].startswith("peer-1 takes peer-0 as its successor instead of peer-3, after its call of ")
     assert "() on peer-3 failed (" in repairs[0]
+
+
+@pytest.mark.parametrize("on", ["sim", pytest.param("local", marks=pytest.mark.local)])
+def test_a_repair_is_told_with_the_timeout_that_caused_it(tmp_path, on):
+    _, run = recorded(tmp_path, "chord", "lookup", on=on, nodes=4, duration=4.0, faults="pause:peer-3@0.5-4")
+    repairs = [line.text for line in tell(run).happened if "instead of peer-3" in line.text]
+    assert any(text.endswith("() on peer-3 timed out") for text in repairs), repairs
+
+
+def test_a_call_whose_connection_is_lost_is_recorded_as_broken(tmp_path):
+    process = SimpleNamespace(folder=tmp_path, name="caller", incarnation=1, epoch=0, ready=(), envs={})
+    observer = Observer(process, led=False)
+    observer.frame_lost(None, msgspec.msgpack.encode((REQUEST, 7, "callee", "caller", "ping", (), 0, 0)))
+    cause = observer.call_failed(7, Broken("callee died"))
+    observer.flush()
+    request, failure, arrival = (line for _, line in observed(tmp_path, {}))
+    assert failure[2:] == [cause, FAILURE, "ping", "callee", "caller", 0, request[2], request[2], ["broken"]]
+    assert (arrival[0], arrival[2]) == ("arrived", cause)
 
 
 def test_a_dropped_link_is_not_blamed_on_another_nodes_answer(tmp_path):

@@ -217,12 +217,7 @@ class Calls(Member):
 
     def unreachable(self, call: int, reason: str) -> None:
         """A request could not be sent."""
-        if not call:
-            return
-        if self.observer is None:
-            self._fail(call, Unreachable(reason))
-        else:
-            self.observer.run(self.observer.call_refused(call), self._fail, (call, Unreachable(reason)))
+        self._fail(call, Unreachable(reason))
 
     def broken(self, call: int, reason: str) -> None:
         """A request was sent, but will not be answered."""
@@ -235,6 +230,12 @@ class Calls(Member):
             self.broken(call, f"{link.name} died or closed the connection")
 
     def _fail(self, call: int, failure: Failure) -> None:
+        if self.observer is None:
+            self._throw(call, failure)
+        else:
+            self.observer.run(self.observer.call_failed(call, failure), self._throw, (call, failure))
+
+    def _throw(self, call: int, failure: Failure) -> None:
         waiting = self._expected.pop(call, None)
         if waiting is not None:
             task, token, *_ = waiting

@@ -18,7 +18,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from polyarch.core import Failure, Request, Response, Task
+from polyarch.core import Failure, Request, Response, Task, Timeout
 from polyarch.core.picture import Snapshot, has_picture, snapshot_of
 from polyarch.core.wire import ANSWER, FAILURE, ONEWAY, REQUEST
 
@@ -93,6 +93,8 @@ class Observer:
         """By identity of a frame that waits to be sent: since when, and its cause."""
         self._unsent: dict[int, bytes] = {}
         """By number of the call: requests for which there is no connection yet."""
+        self._awaited: dict[int, tuple[str, str, str, str, int]] = {}
+        """By number of the call: name of its request, its method, sender, receiver and operation."""
         self._http: dict[tuple[Any, int], tuple[str, str, str]] = {}
         process.ready = _Ready(self, process.ready)
 
@@ -197,6 +199,7 @@ class Observer:
         if kind == REQUEST:
             _, number, to, sender, method, arguments, operation, _ = frame
             self._unsent.pop(number, None)
+            self._awaited[number] = name, method, sender, to, operation
             self._sent(
                 name, kind, method, sender, to, operation, arguments if short else None, at=at, cause=cause
             )
@@ -228,19 +231,20 @@ class Observer:
         """Record a frame that a fault dropped.  Only an answer needs its connection."""
         self._leaves(connection, data, self._new())
 
-    def call_refused(self, call: int) -> str:
-        """Record a request to a process that is down, and return the cause of the call's failure."""
-        data = self._unsent.pop(call, None)
-        if data is None:
+    def call_failed(self, call: int, failure: Failure) -> str:
+        """Record that a call ends without an answer, and return the cause with which its task resumes."""
+        is_timeout = failure.code == Timeout.code
+        if call in self._unsent and not is_timeout:  # the host has refused the connection
+            name = self._new()
+            self._leaves(None, self._unsent[call], name)
+            self._arrived(name)
+        request = self._awaited.pop(call, None)
+        if request is None:
             return self.cause
-        name = self._new()
-        self._leaves(None, data, name)
-        _, _, to, sender, method, _, operation, _ = _decode(data)
-        return self._refuse(name, method, sender, to, operation, "unreachable")
+        return request[0] if is_timeout else self._refuse(*request, failure.code)
 
     def _refuse(self, name: str, method: str, source: str, to: str, operation: int, code: str) -> str:
         """Record that the host refused a request in place of its process, and return the refusal's name."""
-        self._arrived(name)
         refusal = self._new()
         self._sent(refusal, FAILURE, method, to, source, operation, (code,), call=name, cause=name)
         self._arrived(refusal)
@@ -253,6 +257,8 @@ class Observer:
         if frame and frame[0] == REQUEST and len(frame) == 8:
             _, call, to, sender, method, _, operation, _ = frame
             self._asked[connection, call] = name, method, operation, sender, to
+        elif len(frame) > 1 and frame[0] in (ANSWER, FAILURE):
+            self._awaited.pop(frame[1], None)
         self.run(name, self.process.handle, (connection, frame, size))
 
     # -- HTTP -------------------------------------------------------------------------------------------
@@ -275,7 +281,10 @@ class Observer:
     def http_failed(self, task: Task, token: int, operation: int, failure: Failure) -> str:
         """Record a failed request, and return the cause with which the task resumes."""
         name, source, to = self._http.pop((task, token), ("", "", ""))
-        return self._refuse(name, "http", source, to, operation, failure.code) if name else self.cause
+        if not name:
+            return self.cause
+        self._arrived(name)
+        return self._refuse(name, "http", source, to, operation, failure.code)
 
     def handle_http(
         self, address: str, handler: Callable[..., None],
