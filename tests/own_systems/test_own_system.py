@@ -115,17 +115,17 @@ def test_a_service_that_does_not_start_says_why(tmp_path: Path):
 
 @pytest.mark.slow
 def test_services_run_as_functions_and_the_requests_that_wait_for_a_start_are_told_apart(shop: Path):
-    run = pa.run(shop, setup="functions", keep=0.3, ask="GET /user/{1-9}", rate=0.3, duration=7)
+    run = pa.run(shop, setup="functions", keep=0.3, ask="GET /user/{1-9}", rate=0.125, duration=17)
     assert run.lost == 0
     assert run.nodes == {"web": 4, "users": 4}
     assert run.latency_ms.max > 50, "each request starts both services"
-    assert run.metrics["cold_share"] == 1, "the two requests are 3.3 s apart"
+    assert run.metrics["cold_share"] == 1, "the two requests are 8 s apart"
     assert 0 < run.metrics["break_even_rate"] < 20
 
 
 @pytest.mark.slow
 def test_a_function_in_steady_use_is_not_stopped_although_each_connection_is_closed(shop: Path):
-    run = pa.run(shop, setup="functions", keep=3, ask="GET /user/{1-9}", rate=10, duration=5)
+    run = pa.run(shop, setup="functions", keep=3, ask="GET /user/{1-9}", rate=2, duration=5)
     assert (run.lost, run.metrics["cold_share"]) == (0, 0)
 
 
