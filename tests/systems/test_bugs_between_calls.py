@@ -91,6 +91,7 @@ def test_an_unsent_message_and_a_crash_count_although_the_stores_are_in_order(na
     assert crash.evidence.endswith("web crashes, and nothing starts it again: Error: read ECONNRESET.")
 
 
+@pytest.mark.further
 def test_a_read_back_misses_an_expiring_key_and_a_baseline_compares_each_call(namespaces, tmp_path):
     folder = shutil.copytree(PROJECT, tmp_path / "calls")
     visit = [{"ask": "POST /ticket/{unique}", "read_back": "GET /ticket/{unique}"}]
@@ -111,6 +112,7 @@ def test_a_read_back_misses_an_expiring_key_and_a_baseline_compares_each_call(na
     assert after.exit_code == 1
 
 
+@pytest.mark.further
 def test_a_quick_run_stops_a_request_between_two_writes_although_the_first_is_retried(
     namespaces, monkeypatch
 ):
@@ -123,6 +125,7 @@ def test_a_quick_run_stops_a_request_between_two_writes_although_the_first_is_re
 @pytest.mark.parametrize(
     ("ask", "key", "unchecked"), [("commit_then_publish", "order", True), ("redelivery", "sent", False)]
 )
+@pytest.mark.further
 def test_a_read_back_speaks_for_a_worker_only_if_it_needs_it(
     namespaces, tmp_path, monkeypatch, ask, key, unchecked
 ):
@@ -156,6 +159,7 @@ def test_a_program_that_erases_its_data_at_its_start_is_named(namespaces, tmp_pa
     assert "earlier data is gone: web sends FLUSHALL to redis when it starts" in erased.evidence
 
 
+@pytest.mark.further
 def test_a_saved_pair_of_faults_strikes_a_call_and_its_retry(namespaces, tmp_path, monkeypatch):
     monkeypatch.setattr("polyarch.api.stores._RUNS", 1)
     ask = "POST /retried_counter/{unique}"
@@ -192,6 +196,7 @@ def test_an_invariant_fails_the_run_although_its_data_is_ignored(namespaces, tmp
     assert [one.holds for one in found.run.verdicts if "invariant" in one.name] == [False, True, None, None]
 
 
+@pytest.mark.further
 def test_a_large_table_sqlite_and_a_retry_are_seen_live(namespaces, tmp_path, monkeypatch):
     monkeypatch.setattr("polyarch.diagnosis.outages.diagnose.Examiner.experiments", lambda self: [])
     folder = shutil.copytree(PROJECT.with_name("effects"), tmp_path / "effects")
@@ -220,6 +225,7 @@ def test_a_load_with_a_fault_is_judged_by_its_totals(namespaces):
     assert broken.detail.endswith(f"instead of {5 * found.operations.attempted}")
 
 
+@pytest.mark.further
 def test_copies_share_the_experiments_and_give_one_record(namespaces):
     ask = "POST /ticket/{unique} => GET /ticket/{unique}"
     found = pa.run(PROJECT / "compose.yaml", on="local", ask=ask, fault_kinds="crash", workers=2)
@@ -229,6 +235,7 @@ def test_copies_share_the_experiments_and_give_one_record(namespaces):
     assert (found.undecided, found.writes_lost) == ((), 0)
 
 
+@pytest.mark.further
 def test_each_value_of_a_list_that_leads_to_other_writes_is_broken(namespaces, monkeypatch):
     monkeypatch.setattr("polyarch.diagnosis.outages.diagnose.Examiner.experiments", lambda self: [])
     ask = "POST /by_method/{visa,amex,wallet,giro,cash}"

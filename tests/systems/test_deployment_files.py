@@ -48,6 +48,7 @@ def validate(to: Target, *files: Path) -> None:
 
 
 @pytest.mark.parametrize("to", VALIDATORS)
+@pytest.mark.further
 def test_the_files_of_every_architecture_are_valid(to: Target, tmp_path: Path) -> None:
     written = [kind for kind in catalogue.architectures().values() if exported(kind, to, tmp_path)]
     assert len(written) > 40

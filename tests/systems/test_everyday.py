@@ -60,6 +60,7 @@ def as_few_files_as_on_ubuntu():
 
 @pytest.mark.usefixtures("as_few_files_as_on_ubuntu")
 @pytest.mark.parametrize(("threads", "effect"), [(150, "hangs"), (1000, "works")])
+@pytest.mark.further
 def test_calls_without_a_timeout_fill_a_large_pool_at_any_rate(monkeypatch, tmp_path, threads, effect):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("THREADS", str(threads))
@@ -85,6 +86,7 @@ def test_a_polling_worker_is_stuck_and_a_later_step_meets_the_kill(twins):
     [("all-threads-taken", "GET /home, GET /cart"), ("dies-at-start", "GET /home")],
     ids=["a step after the one that hangs", "a dependency that only the start needs"],
 )
+@pytest.mark.further
 def test_what_the_load_does_not_reach_is_tried_too(project, monkeypatch, bug, visit):
     monkeypatch.setenv("BUGS", f"missing-timeout,{bug}")
     monkeypatch.setenv("POLYARCH_LONGEST_TIMEOUT", "2s")

@@ -27,6 +27,7 @@ def test_a_balancer_has_forgotten_earlier_faults_and_both_replicas_get_the_same_
     assert ("web1", "deploy", "fail-timeout") in found
 
 
+@pytest.mark.further
 def test_the_advice_for_a_rolling_deployment_removes_its_finding(tmp_path):
     settings = shutil.copytree(SHOP, tmp_path / "shop") / "nginx.conf"
     settings.write_text(settings.read_text().replace(":8000;", ":8000 fail_timeout=1s;"))

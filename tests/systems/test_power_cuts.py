@@ -103,6 +103,7 @@ http.server.ThreadingHTTPServer(("", 8000), Handler).serve_forever()
 @pytest.mark.parametrize(
     ("options", "kind", "code"), [({"fault_kinds": "power"}, "lost", 1), ({}, "risk", 0)]
 )
+@pytest.mark.further
 def test_a_loss_fails_a_diagnosis_only_if_the_cut_was_asked_for(project, monkeypatch, options, kind, code):
     for module in "api.examining", "diagnosis.outages.diagnose":
         monkeypatch.setattr(f"polyarch.{module}.USUAL", ("crash",))

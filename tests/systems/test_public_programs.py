@@ -26,6 +26,7 @@ def test_datasette(project: Path, examine: Examine):
     assert (seen.single_points, seen.round_trips) == ({"web"}, [1])
 
 
+@pytest.mark.further
 def test_httpbin_as_a_command(examine: Examine):
     command = ("gunicorn", "httpbin:app", "--workers", "2", "--bind", "127.0.0.1:8000")
     seen = examine("--", *command, code=3, explores=True)
@@ -35,6 +36,7 @@ def test_httpbin_as_a_command(examine: Examine):
 
 
 @pytest.mark.parametrize("server", ["python manage.py runserver 8000", "gunicorn mysite.wsgi -b :8000"])
+@pytest.mark.further
 def test_a_new_django_project(project: Path, examine: Examine, server: str):
     subprocess.run(["django-admin", "startproject", "mysite", project], check=True)
     (project / "Procfile").write_text(f"web: {server}\n")
@@ -61,6 +63,7 @@ def test_an_rq_worker_can_be_away_but_redis_cannot(examine: Examine):
 
 
 @pytest.mark.parametrize("project", ["nodes"], indirect=True)
+@pytest.mark.further
 def test_nginx_survives_one_of_two_node_servers(examine: Examine):
     seen = examine("compose.yaml", "--quick", code=1)  # Redis loses the count
     assert seen.single_points == {"proxy", "redis"}
@@ -70,6 +73,7 @@ def test_nginx_survives_one_of_two_node_servers(examine: Examine):
 
 
 @pytest.mark.parametrize("project", ["tutorial"], indirect=True)
+@pytest.mark.further
 def test_three_services_on_ports_that_are_written_in_the_code(examine: Examine):
     """All ways to break them: users of slow services wait, and no failure is left out."""
     seen = examine("Procfile", "--ask", "GET /order/1/1")

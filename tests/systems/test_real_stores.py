@@ -38,6 +38,7 @@ def test_a_failover_of_sentinel_loses_writes(project):
     assert found.violation.headline.startswith("A failover lost "), found.text()
 
 
+@pytest.mark.further
 def test_a_failover_of_a_redis_cluster_is_measured(tmp_path):
     nodes = [f"n{number}" for number in range(6)]
     server = "{image: redis, command: redis-server --cluster-enabled yes --cluster-node-timeout 3000}"

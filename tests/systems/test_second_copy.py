@@ -91,6 +91,7 @@ def only_in_the_second_copy(monkeypatch, line):
     monkeypatch.setattr(Share, "join", changed)
 
 
+@pytest.mark.further
 def test_a_write_that_works_differently_there_stays_with_the_first_copy(monkeypatch):
     only_in_the_second_copy(monkeypatch, "SOUND = True")
     assert_complete(pa.break_(**TESTS), copies=2)
@@ -113,6 +114,7 @@ def test_a_system_that_reaches_outside_gets_no_second_copy():
     assert not Path(found.logs, "copy-2").exists()
 
 
+@pytest.mark.further
 def test_two_copies_share_the_architectures():
     found = pa.break_(**TESTS, as_="cdn,replicas")
     assert (found.copies, [row.works for row in found.moves]) == (2, ["yes", "untried"]), found.text()

@@ -85,6 +85,7 @@ def test_init_shares_no_secret():
     assert "a request needs the variables POLYARCH_" in line
 
 
+@pytest.mark.further
 def test_a_journey_with_ids_of_the_client_works_without_its_variables():
     send(post({"password": "sunflower", "grant": GRANT}, target="/doors"))
     polyarch(0, "init", "compose.yaml", "--on=local", TESTS)
@@ -93,6 +94,7 @@ def test_a_journey_with_ids_of_the_client_works_without_its_variables():
     assert "made-up ids replace" in polyarch(0, "break", "--on=local", "--baseline=record.json")
 
 
+@pytest.mark.further
 def test_init_names_an_id_that_the_application_knows():
     send(post({"product": "3b241101-e2bb-4255-8caf-4136c566a962"}, target="/orders"))
     printed = polyarch(0, "init", "compose.yaml", "--on=local", TESTS)

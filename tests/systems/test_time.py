@@ -13,7 +13,7 @@ from polyarch.diagnosis.findings.record import Finding
 
 pytestmark = [pytest.mark.systems, pytest.mark.usefixtures("namespaces")]
 
-IN_CI = "fee", "payment", "overlap", "crash"
+IN_CI = "fee", "overlap"
 EACH = [pytest.param(scene, marks=() if scene in IN_CI else pytest.mark.further) for scene in SCENES]
 
 

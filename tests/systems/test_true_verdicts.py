@@ -159,6 +159,7 @@ def test_no_fault_is_blamed_for_a_system_that_fails_by_itself(project):
     assert found.undecided[0].endswith("requests fail without any fault, so no part was broken")
 
 
+@pytest.mark.further
 def test_a_counter_that_starts_again_is_lost_and_the_remedy_is_tried(project, tmp_path):
     services, fix = {"web": WEB, "store": REDIS}, tmp_path / "fix.yaml"
     found = run(project, services, ask="GET /count", parts="store", save_fix=fix)
@@ -230,6 +231,7 @@ def test_lost_jobs_fail_the_run_whatever_a_dashboard_says(project, tmp_path):
 
 
 @pytest.mark.usefixtures("only_whole_parts")
+@pytest.mark.further
 def test_a_worker_that_runs_on_without_working_is_stuck(project):
     services = {"web": WEB, "worker": program("python3 worker.py sulk"), "store": DURABLE}
     found = run(project, services, ask="POST /jobs/{unique}", parts="store", expect="stuck=0")
@@ -238,6 +240,7 @@ def test_a_worker_that_runs_on_without_working_is_stuck(project):
     assert found.exit_code == 1
 
 
+@pytest.mark.further
 def test_losing_the_sessions_is_new_against_a_baseline_that_kept_them(project, tmp_path):
     options, baseline = {"ask": ["POST /enter", "GET /shelf"], "parts": "store"}, tmp_path / "baseline.json"
     run(project, {"web": WEB, "store": DURABLE}, **options).save(baseline)
@@ -248,6 +251,7 @@ def test_losing_the_sessions_is_new_against_a_baseline_that_kept_them(project, t
 
 
 @pytest.mark.skipif(not shutil.which("etcd"), reason="needs etcd")
+@pytest.mark.further
 def test_no_member_of_a_cluster_is_a_single_point_of_failure(project):
     peers = ",".join(f"{name}=http://{name}:2380" for name in "abc")
     command = (
@@ -266,6 +270,7 @@ def test_no_member_of_a_cluster_is_a_single_point_of_failure(project):
     assert not any(request.calls for request in found.calls.requests)  # the members only talk to each other
 
 
+@pytest.mark.further
 def test_a_failover_loses_what_the_old_master_confirmed(project):
     """The paused master is replaced, wakes up, and answers the writes that were waiting."""
     (project / "sentinel.conf").write_text(
@@ -314,6 +319,7 @@ def test_buying():
     ],
     ids=["locust", "pytest"],
 )
+@pytest.mark.further
 def test_the_users_own_tool_sends_the_requests(project, tmp_path, script, command):
     (file := tmp_path / "test_users.py").write_text(script)
     found = run(project, {"web": WEB, "store": REDIS}, traffic=command.format(file), parts="store")

@@ -43,6 +43,7 @@ def test_the_old_code_needs_a_dropped_column(tmp_path):
     check_a_dropped_column(tmp_path, "local")
 
 
+@pytest.mark.further
 def test_an_old_worker_fails_at_a_new_job(tmp_path, with_a_queue):
     with_a_queue("strict")
     found = upgrade(changed_project(tmp_path, ["job with a new argument"], JOURNEY[:2]))
@@ -105,6 +106,7 @@ def ledger(tmp_path):
     return project
 
 
+@pytest.mark.further
 def test_both_versions_share_a_database_in_the_project(ledger):
     (ledger / "app.py").write_text(LEDGER % "note")
     (ledger / "migrations/2.sql").write_text("ALTER TABLE entries RENAME memo TO note")
