@@ -10,7 +10,8 @@ ON_ENGINE := PATH="$(CURDIR)/$(BIN):$$PATH:/usr/sbin:$(CURDIR)/$(FOR_ENGINE)/com
 COMMANDS_ELSEWHERE := break-journey break-visits break-explore break-ask break-all break-as replay init \
 	run-tests run-duration run-serve check compare scale calibrate export choose
 LONGEST := $(addprefix tests/engine/test_containers.py::test_,the_shop_has_the_same_weaknesses setups_are_compared a_service_is_scaled) \
-	tests/engine/test_exports_start.py::test_the_shop_as_microservices tests/engine/test_replicas_in_containers.py \
+	$(addprefix tests/engine/test_,exports_start.py replicas_in_containers.py events_in_containers.py other_hosts.py \
+		upgrades_in_containers.py calls_in_containers.py::test_sqlite_in_a_volume) \
 	$(foreach name,$(COMMANDS_ELSEWHERE),"tests/systems/test_markers.py::test_real_data_stays_as_it_is[docker-$(name)]")
 docker-test: $(INSTALLED_DEV) $(FOR_ENGINE)/.installed-$(ENGINE) ## --on docker, on a private engine; needs root (ENGINE=podman)
 	$(ON_ENGINE) sh -c 'python tests/engine/images.py && python -m pytest -m "docker and not further" $(if $(BRIEF),$(addprefix --deselect ,$(LONGEST))) --durations 10 tests/engine tests/systems/test_markers.py'

@@ -7,9 +7,10 @@ PIP_PROGRAMS := $(patsubst $(BIN)/%,$(PROGRAMS)/bin/%,$(filter-out --no-compile,
 WITH_PROGRAMS := PATH="$(CURDIR)/$(PROGRAMS)/bin:$(CURDIR)/$(PROGRAMS)/npm/node_modules/.bin:$$PATH:/usr/sbin:$(CURDIR)/$(PROGRAMS)/servers/bin"
 INSTALLED_PROGRAMS := $(PROGRAMS)/.installed
 
-# BRIEF=yes keeps one test of each kind, as CI does.
+# BRIEF=yes leaves out the tests that are marked as further, as CI does.  One test runs all programs of a
+# release, which can take more than ten minutes on a busy machine.
 systems: $(INSTALLED_DEV) $(INSTALLED_PROGRAMS) ## Other people's programs, run unmodified and broken
-	$(WITH_PROGRAMS) $(BIN)/python -m pytest -n $(WORKERS) --dist loadfile -m "systems$(if $(BRIEF), and not further)" --durations 20 tests/systems tests/releases tests/evidence/machines tests/runtimes/test_isolation.py tests/catalogue/architectures/test_edges.py
+	$(WITH_PROGRAMS) $(BIN)/python -m pytest -n $(WORKERS) --dist loadfile -m "systems$(if $(BRIEF), and not further)" -o faulthandler_timeout=1500 --durations 20 tests/systems tests/releases tests/evidence/machines tests/runtimes/test_isolation.py tests/catalogue/architectures/test_edges.py
 
 $(INSTALLED_PROGRAMS): requirements/systems.lock | $(BIN)/python
 	@echo "Installing into $(PROGRAMS) (once; about 200 MB)"

@@ -81,6 +81,7 @@ def test_the_twins_raise_no_alarm(diagnosed):
         assert set() < outcomes <= {"nothing", "once"}, request
 
 
+@pytest.mark.further
 def test_an_unsent_message_and_a_crash_count_although_the_stores_are_in_order(namespaces, monkeypatch):
     monkeypatch.setattr("polyarch.diagnosis.outages.diagnose.Examiner.experiments", lambda self: [])
     ask = [f"POST /{name}/{{unique}}" for name in ("notify", "notify_again", "uncaught")]
@@ -149,6 +150,7 @@ def test_a_lock_that_expires_after_a_day_is_no_better_than_one_that_stays(namesp
     assert "the key lock in redis stays for more than a minute" in found.findings[0].evidence
 
 
+@pytest.mark.further
 def test_a_program_that_erases_its_data_at_its_start_is_named(namespaces, tmp_path):
     folder = shutil.copytree(PROJECT, tmp_path / "calls")
     (folder / "erase").touch()

@@ -64,6 +64,7 @@ def test_an_exported_shop_is_valid_and_runs_again(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("project", ["orders"], indirect=True)
+@pytest.mark.further
 def test_the_files_of_an_own_system_are_valid(project: Path, tmp_path: Path) -> None:
     file, record = project / "compose.yaml", tmp_path / "record.json"
     pa.run(file, quick=True).save(record)

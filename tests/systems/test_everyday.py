@@ -41,6 +41,7 @@ def effects(found):
     return {need.request: need.effect for need in found.needs}
 
 
+@pytest.mark.further
 def test_a_hanging_dependency_shows_timeouts_and_shared_threads(twins):
     sound, flawed = twins("missing-timeout", "all-threads-taken")
     (wait,) = sound.timeouts

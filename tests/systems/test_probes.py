@@ -84,6 +84,7 @@ def sql(statement):
 
 
 @pytest.mark.parametrize("sound", ["", "1"], ids=["bug", "twin"])
+@pytest.mark.further
 def test_a_pool_that_hands_out_a_closed_connection_is_found(project, sound):
     lay_out(project, POOLED, sound, "[DELETE /readers]")
     found = pa.break_(project, on="local", workers=1)

@@ -88,6 +88,7 @@ def test_three_services_on_ports_that_are_written_in_the_code(examine: Examine):
 
 
 @pytest.mark.parametrize("project", ["orders"], indirect=True)
+@pytest.mark.further
 def test_orders_in_postgresql_survive_a_kill(examine: Examine):
     seen = examine("compose.yaml", "--quick")
     assert seen.single_points == {"api", "db"}
@@ -110,6 +111,7 @@ def test_a_front_that_speaks_grpc_is_named(examine: Examine):
 
 
 @pytest.mark.parametrize("project", ["echo"], indirect=True)
+@pytest.mark.further
 def test_a_websocket_behind_a_page(examine: Examine):
     seen = examine("Procfile", "--ask", "GET /say/{word}", "--quick", code=3)
     assert seen.single_points == {"web", "echo"}

@@ -33,6 +33,7 @@ def test_default_reads_of_etcd_are_linearizable(project):
 
 
 @pytest.mark.parametrize("project", ["sentinel"], indirect=True)
+@pytest.mark.further
 def test_a_failover_of_sentinel_loses_writes(project):
     found = check(project, time=60, promises="no-lost-writes")
     assert found.violation.headline.startswith("A failover lost "), found.text()

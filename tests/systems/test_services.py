@@ -15,6 +15,7 @@ def causes(found):
     return {(finding.request, finding.fault, finding.cause) for finding in found.findings}
 
 
+@pytest.mark.further
 def test_the_example_has_a_late_call_and_an_ignored_refusal(tmp_path):
     project = shutil.copytree(HERE.parents[1] / "examples/orders", tmp_path / "orders")
     found = pa.break_(project, on="local", workers=2)

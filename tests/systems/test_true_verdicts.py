@@ -67,6 +67,7 @@ def test_a_store_that_no_request_reaches_is_never_fine(project):
     assert "notice nothing" not in found.text()
 
 
+@pytest.mark.further
 def test_a_guessed_request_that_is_redirected_is_followed(project):
     (project / "web.py").write_text(
         "from kit import redis, serve\n"
@@ -202,6 +203,7 @@ def test_a_proxy_that_prolongs_an_outage_gets_a_shorter_fail_timeout(project, co
     assert "web2:8000 fail_timeout=1s;" in (project / "fix.proxy.conf.d.default.conf").read_text()
 
 
+@pytest.mark.further
 def test_rows_of_an_unlogged_table_are_lost(project):
     tables = "CREATE UNLOGGED TABLE carts AS SELECT generate_series(1, 3); CREATE TABLE orders AS SELECT 1;"
     (project / "tables.sql").write_text(tables)

@@ -151,6 +151,7 @@ def test_a_database_in_the_project_is_noticed_whatever_its_name(ledger):
     assert found.moves[0].because.startswith("the project holds ledger.log")
 
 
+@pytest.mark.further
 def test_a_mistyped_migration_is_not_a_failed_upgrade(ledger):
     command = "python3 ap.py migrate"
     (ledger / "app.py").write_text(LEDGER % "memo" + "\n")
