@@ -11,10 +11,11 @@ COMMANDS_ELSEWHERE := break-journey break-visits break-explore break-ask break-a
 	run-tests run-duration run-serve check compare scale calibrate export choose
 LONGEST := $(addprefix tests/engine/test_containers.py::test_,the_shop_has_the_same_weaknesses setups_are_compared a_service_is_scaled) \
 	$(addprefix tests/engine/test_,exports_start.py replicas_in_containers.py events_in_containers.py other_hosts.py \
-		upgrades_in_containers.py calls_in_containers.py::test_sqlite_in_a_volume) \
+		upgrades_in_containers.py calls_in_containers.py::test_sqlite_in_a_volume \
+		check_in_containers.py::test_a_power_cut) \
 	$(foreach name,$(COMMANDS_ELSEWHERE),"tests/systems/test_markers.py::test_real_data_stays_as_it_is[docker-$(name)]")
 docker-test: $(INSTALLED_DEV) $(FOR_ENGINE)/.installed-$(ENGINE) ## --on docker, on a private engine; needs root (ENGINE=podman)
-	$(ON_ENGINE) sh -c 'python tests/engine/images.py && python -m pytest -m "docker and not further" $(if $(BRIEF),$(addprefix --deselect ,$(LONGEST))) --durations 10 tests/engine tests/systems/test_markers.py'
+	$(ON_ENGINE) sh -c 'python tests/engine/images.py && python -m pytest -m "docker and not further" $(if $(BRIEF),$(addprefix --deselect ,$(LONGEST)) -k "not (conformance and another and kernel)") --durations 10 tests/engine tests/systems/test_markers.py'
 
 docker-bench: install $(FOR_ENGINE)/.installed-$(ENGINE) ## Measure on that engine
 	$(ON_ENGINE) sh -c 'python tests/engine/images.py && python benchmarks/engine.py'

@@ -8,9 +8,9 @@ WITH_PROGRAMS := PATH="$(CURDIR)/$(PROGRAMS)/bin:$(CURDIR)/$(PROGRAMS)/npm/node_
 INSTALLED_PROGRAMS := $(PROGRAMS)/.installed
 
 # BRIEF=yes leaves out the tests that are marked as further, as CI does.  One test runs all programs of a
-# release, which can take more than ten minutes on a busy machine.
+# release, which can take more than ten minutes on a busy machine, so the releases begin first.
 systems: $(INSTALLED_DEV) $(INSTALLED_PROGRAMS) ## Other people's programs, run unmodified and broken
-	$(WITH_PROGRAMS) $(BIN)/python -m pytest -n $(WORKERS) --dist loadfile -m "systems$(if $(BRIEF), and not further)" -o faulthandler_timeout=1500 --durations 20 tests/systems tests/releases tests/evidence/machines tests/runtimes/test_isolation.py tests/catalogue/architectures/test_edges.py
+	$(WITH_PROGRAMS) $(BIN)/python -m pytest -n $(WORKERS) --dist loadfile -m "systems$(if $(BRIEF), and not further)" -o faulthandler_timeout=1500 --no-loadscope-reorder --durations 20 tests/releases tests/systems tests/evidence/machines tests/runtimes/test_isolation.py tests/catalogue/architectures/test_edges.py
 
 $(INSTALLED_PROGRAMS): requirements/systems.lock | $(BIN)/python
 	@echo "Installing into $(PROGRAMS) (once; about 200 MB)"

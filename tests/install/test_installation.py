@@ -1,7 +1,6 @@
 """Installs the last commit as users do, and runs the main jobs far from the checkout: ``make install-test``.
 
-The kernel is compiled once, for the git URL.  The other installations reuse it.  It is not optimised, which
-would take six times as long; ``make readme-test`` compiles it as users do.
+The kernel is compiled once, for the git URL.  The other installations reuse it.
 """
 
 import os
@@ -56,10 +55,7 @@ class Site:
 @pytest.fixture(scope="module")
 def site(tmp_path_factory):
     site = Site(tmp_path_factory.mktemp("site"))
-    compiler = site.folder / "compiler"
-    compiler.write_text('#!/bin/sh\nexec cc "$@" -O0\n')
-    compiler.chmod(0o755)
-    site.pip("install", "--no-compile", site.url, CC=str(compiler))
+    site.pip("install", "--no-compile", site.url)
     (site.folder / "kernel").mkdir()
     for file in site.folder.glob("venv/lib/*/site-packages/polyarch/*.so*"):
         shutil.copy(file, site.folder / "kernel")
