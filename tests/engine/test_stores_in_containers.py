@@ -14,6 +14,7 @@ from notes import (
     check_rewinding_the_ledger,
     project,
 )
+from polyarch.own_systems.sandbox.engine import written
 from polyarch.own_systems.sandbox.engine.connection import connect, find_engine
 from rewinding import WEB, require, running
 
@@ -46,10 +47,12 @@ def ledger():
     return "acme/ledger"
 
 
-def test_an_upload_outside_a_volume_is_compared(tmp_path):
+def test_an_upload_outside_a_volume_is_compared_although_the_helper_starts_slowly(tmp_path, monkeypatch):
+    *python, _, module, scratch = written._FILES
+    late = f"import runpy, time; time.sleep(10); runpy.run_module({module!r}, run_name='__main__')"
+    monkeypatch.setattr(written, "_FILES", (*python, "-c", late, scratch))
     folder = project(tmp_path, "uploads", "redis://store:6379", {"image": "redis:7"})
-    found = check_bug_and_twin(folder, "docker", "Redis")
-    assert "/srv/uploads" in found.text()
+    assert "/srv/uploads" in check_bug_and_twin(folder, "docker", "Redis").text()
 
 
 def test_files_outside_a_volume_are_rewound_across_restarts(tmp_path, tmp_path_factory):

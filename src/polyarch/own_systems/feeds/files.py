@@ -114,6 +114,8 @@ if __name__ == "__main__":
         elif "process" in request:
             roots.receive(**request)
             answer = {}
-        else:
+        elif "state" in request:
             answer = files.rewind(**request)
+        else:  # only whether it is ready
+            answer = {}
         print(json.dumps(answer), flush=True)

@@ -99,6 +99,7 @@ class Written:
         """Give the helper a container's root.  Returns the obstacle, if any."""
         if found["HostConfig"].get("PidMode") not in (None, "", "private"):  # process 1 is somebody else's
             return "its container shares a PID namespace"
+        self._ask()  # the helper must listen before a root is sent to it
         try:
             sender = self._start(
                 _ROOTS,
