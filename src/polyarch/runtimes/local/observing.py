@@ -233,7 +233,7 @@ class Observer:
 
     def call_failed(self, call: int, failure: Failure) -> str:
         """Record that a call ends without an answer, and return the cause with which its task resumes."""
-        is_timeout = failure.code == Timeout.code
+        is_timeout = failure.code == Timeout.code  # Broken is a subclass of Timeout
         if call in self._unsent and not is_timeout:  # the host has refused the connection
             name = self._new()
             self._leaves(None, self._unsent[call], name)
@@ -257,7 +257,7 @@ class Observer:
         if frame and frame[0] == REQUEST and len(frame) == 8:
             _, call, to, sender, method, _, operation, _ = frame
             self._asked[connection, call] = name, method, operation, sender, to
-        elif len(frame) > 1 and frame[0] in (ANSWER, FAILURE):
+        elif frame and frame[0] in (ANSWER, FAILURE) and len(frame) > 1:
             self._awaited.pop(frame[1], None)
         self.run(name, self.process.handle, (connection, frame, size))
 
