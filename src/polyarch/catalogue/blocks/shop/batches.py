@@ -28,6 +28,7 @@ from polyarch.catalogue.blocks.shop.services import (
     Products,
     Users,
 )
+from polyarch.catalogue.blocks.shop.sweeps import limited
 from polyarch.catalogue.blocks.stores.batcher import Batcher
 from polyarch.core import parameter, services
 from polyarch.core.rows import Key, Row
@@ -146,7 +147,7 @@ class Dispatch(Fulfilment):
     """Ships confirmed orders, which it finds in the shared database without a queue."""
 
     async def start(self) -> None:
-        self.every(0.2, self._ship_confirmed, jitter=0.5)
+        self.every(0.2, limited(self._ship_confirmed), jitter=0.5)
 
     async def _ship_confirmed(self) -> None:
         while True:

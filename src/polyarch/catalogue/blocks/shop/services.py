@@ -28,6 +28,7 @@ from msgspec.structs import replace
 
 from polyarch.catalogue.blocks.ports.queue import Queue
 from polyarch.catalogue.blocks.ports.tables import Tables, Transaction
+from polyarch.catalogue.blocks.shop.sweeps import limited
 from polyarch.core import Conflict, Failure, Node, Record, Refused, Timeout, Web, rpc
 from polyarch.core.rows import Row
 from polyarch.jobs.shop import PAGE, Cancelled, Declined, NotFound, OutOfStock, Shop, Taken
@@ -225,7 +226,7 @@ class Orders(Node):
     """Seconds between two checks for unpublished confirmations."""
 
     async def start(self) -> None:
-        self.every(self.sweep_every, self.sweep)
+        self.every(self.sweep_every, limited(self.sweep))
 
     @rpc
     async def place(self, order_id: str, customer: str, lines: tuple[Line, ...]) -> Order:
@@ -384,7 +385,7 @@ class Orchestrator(Web, Shop):
 
     async def start(self) -> None:
         self.seen: set[str] = set()
-        self.every(self.sweep_every, self.sweep, jitter=0.2)
+        self.every(self.sweep_every, limited(self.sweep), jitter=0.2)
 
     async def browse(self, after: str = "") -> tuple[Product, ...]:
         return await self.products.browse(after)
