@@ -72,3 +72,24 @@ def test_processes_start_as_new_programs_if_the_starter_fails(monkeypatch: pytes
     with LocalSession(catalogue.architecture("single_server")()) as session:
         program = psutil.Process(session.home.processes["server-0"].pid).cmdline()
     assert "polyarch.runtimes.local.child" in program
+
+
+def test_a_crash_during_a_restart_is_no_failure_to_start():
+    async def crash_twice(x):
+        await x.control.crash("server-0")
+        killed = session.home.processes["server-0"]
+        restart = x.spawn(x.control.restart("server-0"))
+        while session.home.processes["server-0"] is killed:
+            await x.sleep(0.001)
+        await x.control.crash("server-0")
+        await restart
+        await x.control.restart("server-0")
+        await x.client.put("key", 1)
+        return await x.client.get("key")
+
+    session = LocalSession(catalogue.architecture("single_server")())
+    try:
+        assert session.perform(crash_twice) == 1
+        assert not session.deaths
+    finally:
+        session.close()

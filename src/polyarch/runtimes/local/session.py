@@ -8,7 +8,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
-import resource
 import signal
 import sys
 import threading
@@ -38,6 +37,7 @@ from polyarch.runtimes.local.pools import Pools
 from polyarch.runtimes.local.process import LocalProcess, loop_factory
 from polyarch.runtimes.local.runner import Runner
 from polyarch.runtimes.local.template import Preparation
+from polyarch.runtimes.local.transport import allow_more_files
 from polyarch.runtimes.supervise.isolation import NotIsolated
 from polyarch.runtimes.supervise.ports import port_trouble
 
@@ -100,7 +100,7 @@ class LocalSession(Session):
             if port and (trouble := port_trouble(port)):
                 raise SessionError(f"{trouble}: choose another for {address}, or 0 for any")
         _hear_interrupts()
-        _allow_more_files()
+        allow_more_files()
         # Only on Linux can the janitor adopt the starter's forks.
         if sys.platform == "linux" and placement.isolation == "none":
             self.home.launch()  # their imports overlap with that of the event loop
@@ -460,10 +460,14 @@ class LocalControl(Control):
         else:
             if process not in session._children.running:
                 self._starting[process] = asyncio.ensure_future(session._children.spawn(process))
-            if (starting := self._starting.get(process)) is not None:
-                await _await(asyncio.shield(starting))
-                if self._starting.pop(process, None) is not None:
-                    await self.admit(process)
+            try:
+                if (starting := self._starting.get(process)) is not None:
+                    await _await(asyncio.shield(starting))
+                    if self._starting.pop(process, None) is not None:
+                        await self.admit(process)
+            except SessionError, Failure:
+                if process not in session._children.expected:  # otherwise the next crash has ended it
+                    raise
 
     async def admit(self, process: str) -> None:
         """Start the nodes of a new process, with the active disturbances."""
@@ -583,13 +587,6 @@ class LocalControl(Control):
 async def _await(awaitable: Awaitable[T]) -> T:
     """Await asyncio's awaitables from a node's coroutine: as a task, which is a future."""
     return await asyncio.ensure_future(awaitable)
-
-
-def _allow_more_files() -> None:
-    """The users' connections would exceed the usual limit of open files: 256 on macOS, 1,024 on Ubuntu."""
-    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    with contextlib.suppress(ValueError, OSError):
-        resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(hard, 10_240)), hard))
 
 
 def _hear_interrupts() -> None:

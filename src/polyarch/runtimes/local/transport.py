@@ -18,6 +18,7 @@ from __future__ import annotations
 
 import abc
 import asyncio
+import contextlib
 import hmac
 import resource
 import secrets
@@ -36,6 +37,13 @@ _BATCH = 32
 
 _decode = msgspec.msgpack.Decoder().decode
 _LENGTH = struct.Struct(">I")
+
+
+def allow_more_files() -> None:
+    """The users' connections would exceed the usual limit of open files: 256 on macOS, 1,024 on Ubuntu."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    with contextlib.suppress(ValueError, OSError):
+        resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(hard, 10_240)), hard))
 
 
 def affordable(connections: int) -> int:
