@@ -76,12 +76,9 @@ test: install $(INSTALLED_DEV) ## The quick tests; without Linux, those of the s
 test-all: install $(INSTALLED_DEV) ## Also the long repetitions, the matrices and the laws
 	$(BIN)/python -m pytest -n $(WORKERS) --dist loadfile $(PORTABLE)
 
-# BRIEF=yes leaves out the long matrices of the simulator, as .ci/run does.  GitHub's workflow runs them.
-MATRICES := $(addprefix tests/,evidence/laws choosing/test_sizing.py checking/test_strategies.py \
-	checking/foreign/test_maelstrom_workloads.py) \
-	$(patsubst %,tests/catalogue/architectures/test_%.py,shop_architectures clean_seeds healing files quorum chain)
+# BRIEF=yes leaves most slow tests to GitHub's workflow, as .ci/run does.
 test-rest: install $(INSTALLED_DEV) ## What make test leaves out, and what depends on the machine
-	$(BIN)/python -m pytest -n $(WORKERS) --dist loadfile --rest --durations 20 $(if $(BRIEF),$(addprefix --ignore ,$(MATRICES))) $(PORTABLE)
+	$(BIN)/python -m pytest -n $(WORKERS) --dist loadfile --rest --durations 20 $(if $(BRIEF),--brief) $(PORTABLE)
 
 fast: $(INSTALLED_FAST) $(if $(shell command -v $(firstword $(CC))),,$(INSTALLED_ZIG)) ## Compile the simulator's kernel, even without a C compiler
 	@$(BUILD_KERNEL)
