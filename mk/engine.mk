@@ -5,15 +5,13 @@ ENGINE_PACKAGES := docker.io docker-registry iptables iproute2 busybox-static ng
 	$(if $(filter podman,$(ENGINE)),podman netavark aardvark-dns)
 ON_ENGINE := PATH="$(CURDIR)/$(BIN):$$PATH:/usr/sbin:$(CURDIR)/$(FOR_ENGINE)/compose" tests/engine/private_engine.sh $(ENGINE)
 
-# BRIEF=yes leaves out long tests, as CI does.  Of the commands that must spare real data, it keeps a few:
-# make systems tries all of them in the two local sandboxes.
-COMMANDS_ELSEWHERE := break-journey break-visits break-explore break-ask break-all break-as replay init \
-	run-tests run-duration run-serve check compare scale calibrate export choose
+# BRIEF=yes leaves out long tests, as CI does.
 LONGEST := $(addprefix tests/engine/test_containers.py::test_,the_shop_has_the_same_weaknesses setups_are_compared a_service_is_scaled) \
 	$(addprefix tests/engine/test_,exports_start.py replicas_in_containers.py events_in_containers.py other_hosts.py \
-		upgrades_in_containers.py calls_in_containers.py::test_sqlite_in_a_volume \
-		check_in_containers.py::test_a_power_cut) \
-	$(foreach name,$(COMMANDS_ELSEWHERE),"tests/systems/test_markers.py::test_real_data_stays_as_it_is[docker-$(name)]")
+		upgrades_in_containers.py standby_in_a_container.py exported_plan_starts.py \
+		calls_in_containers.py::test_sqlite_in_a_volume calls_in_containers.py::test_all_four_faults \
+		check_in_containers.py::test_a_power_cut facts_of_images.py::test_the_remedies) \
+	$(call commands_in,docker)
 docker-test: $(INSTALLED_DEV) $(FOR_ENGINE)/.installed-$(ENGINE) ## --on docker, on a private engine; needs root (ENGINE=podman)
 	$(ON_ENGINE) sh -c 'python tests/engine/images.py && python -m pytest -m "docker and not further" $(if $(BRIEF),$(addprefix --deselect ,$(LONGEST)) -k "not (conformance and another and kernel)") --durations 10 tests/engine tests/systems/test_markers.py'
 

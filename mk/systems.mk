@@ -7,10 +7,15 @@ PIP_PROGRAMS := $(patsubst $(BIN)/%,$(PROGRAMS)/bin/%,$(filter-out --no-compile,
 WITH_PROGRAMS := PATH="$(CURDIR)/$(PROGRAMS)/bin:$(CURDIR)/$(PROGRAMS)/npm/node_modules/.bin:$$PATH:/usr/sbin:$(CURDIR)/$(PROGRAMS)/servers/bin"
 INSTALLED_PROGRAMS := $(PROGRAMS)/.installed
 
-# BRIEF=yes leaves out the tests that are marked as further, as CI does.  One test runs all programs of a
+# BRIEF=yes tries all commands that must spare real data behind the fence, and a few in the other sandboxes.
+COMMANDS_BEHIND_THE_FENCE := break-journey break-visits break-explore break-ask break-all break-as break-since replay \
+	init run-tests run-duration run-serve check compare scale calibrate export choose
+commands_in = $(COMMANDS_BEHIND_THE_FENCE:%="tests/systems/test_markers.py::test_real_data_stays_as_it_is[$(1)-%]")
+
+# It also leaves out the tests that are marked as further, as CI does.  One test runs all programs of a
 # release, which can take more than ten minutes on a busy machine, so the releases begin first.
 systems: $(INSTALLED_DEV) $(INSTALLED_PROGRAMS) ## Other people's programs, run unmodified and broken
-	$(WITH_PROGRAMS) $(BIN)/python -m pytest -n $(WORKERS) --dist loadfile -m "systems$(if $(BRIEF), and not further)" -o faulthandler_timeout=1500 --no-loadscope-reorder --durations 20 tests/releases tests/systems tests/evidence/machines tests/runtimes/test_isolation.py tests/catalogue/architectures/test_edges.py
+	$(WITH_PROGRAMS) $(BIN)/python -m pytest -n $(WORKERS) --dist loadfile -m "systems$(if $(BRIEF), and not further)" $(if $(BRIEF),$(addprefix --deselect ,$(call commands_in,namespaces))) -o faulthandler_timeout=1500 --no-loadscope-reorder --durations 20 tests/releases tests/systems tests/evidence/machines tests/runtimes/test_isolation.py tests/catalogue/architectures/test_edges.py
 
 $(INSTALLED_PROGRAMS): requirements/systems.lock | $(BIN)/python
 	@echo "Installing into $(PROGRAMS) (once; about 200 MB)"

@@ -49,7 +49,9 @@ def _warn_of_our_threads():
 os.register_at_fork(before=_warn_of_our_threads)
 
 _LIVE = ("local", "systems", "docker", "cluster", "browser", "kafka")
-_OWN = tuple(f"tests/{name}/" for name in ("own_systems", "diagnosis", "releases", "platforms"))
+_KEPT = tuple(
+    f"tests/{name}" for name in ("own_systems", "diagnosis", "releases", "platforms", "cli/test_readme")
+)
 
 # As in the command.  With Python's own threshold, the collector took a sixth of the tests' processor time.
 gc.set_threshold(50_000)
@@ -97,7 +99,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--refresh-stories", action="store_true", help="write the golden dialogues anew")
     parser.addoption("--quick", action="store_true", help="leave out the tests that are marked as slow")
     parser.addoption("--rest", action="store_true", help="only what --quick elsewhere may not have covered")
-    parser.addoption("--brief", action="store_true", help="of the slow tests, only those of users' systems")
+    parser.addoption("--brief", action="store_true", help="of the slow tests, only those that CI runs")
     parser.addoption("--second-try", action="store_true", help="fail each test that is not marked as live")
 
 
@@ -117,7 +119,9 @@ def pytest_collection_modifyitems(config, items):
     if config.getoption("--rest"):
         _keep(config, items, lambda item: any(map(item.get_closest_marker, ("slow", "skipif", "varies"))))
     if config.getoption("--brief"):
-        _keep(config, items, lambda item: not item.get_closest_marker("slow") or item.nodeid.startswith(_OWN))
+        _keep(
+            config, items, lambda item: not item.get_closest_marker("slow") or item.nodeid.startswith(_KEPT)
+        )
 
 
 def _keep(config, items, is_wanted):

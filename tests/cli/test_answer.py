@@ -181,7 +181,7 @@ def test_every_listed_question_finds_its_own_answer(polyarch):
                 assert out.partition("Stored answer")[2] == direct.partition("Stored answer")[2] != ""
 
 
-@pytest.mark.parametrize("topic", ["transparency", "bully"])
+@pytest.mark.parametrize("topic", [pytest.param("transparency", marks=pytest.mark.slow), "bully"])
 def test_a_table_that_is_measured_as_stored_is_printed_once(polyarch, topic):
     code, out, _ = polyarch("answer", topic)
     stored, _, measured = out.partition("Measured now")

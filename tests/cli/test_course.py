@@ -167,6 +167,7 @@ def test_a_lesson_in_a_browser_hides_its_run_until_the_prediction(polyarch: Any,
     assert (tmp_path / re.findall('<iframe src="(.*?)"', hidden)[0]).exists()
 
 
+@pytest.mark.repeated
 @pytest.mark.parametrize("number", [10, 11])
 def test_the_lessons_on_overlays_and_hybrids_open_their_picture(polyarch, tmp_path, monkeypatch, number):
     opened = []

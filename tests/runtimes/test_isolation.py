@@ -124,6 +124,7 @@ def has_virtual_machines() -> bool:
 
 
 @pytest.mark.systems
+@pytest.mark.further
 @pytest.mark.skipif(not has_virtual_machines(), reason="needs QEMU and a Linux kernel for its guests")
 def test_a_server_in_a_virtual_machine_answers() -> None:
     run = pa.run("client_server", "shop", isolation="vm", duration=5.0, rate=2.0)

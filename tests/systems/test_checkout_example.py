@@ -23,6 +23,7 @@ def test_it_has_a_race_and_a_double_charge():
     assert found.exit_code == 1
 
 
+@pytest.mark.further
 def test_a_lock_and_a_key_repair_it(tmp_path):
     web = shutil.copytree(EXAMPLE, tmp_path / "checkout") / "web.py"
     locked = web.read_text().replace("NOT redeemed", "NOT redeemed FOR UPDATE")

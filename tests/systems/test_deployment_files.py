@@ -55,6 +55,7 @@ def test_the_files_of_every_architecture_are_valid(to: Target, tmp_path: Path) -
     validate(to, *tmp_path.iterdir())
 
 
+@pytest.mark.further
 def test_an_exported_shop_is_valid_and_runs_again(tmp_path: Path) -> None:
     made = pa.export("three_tier", "shop", output=tmp_path)
     assert made.requests["data"]["memory"] != made.requests["front"]["memory"]

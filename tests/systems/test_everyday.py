@@ -70,6 +70,7 @@ def test_calls_without_a_timeout_fill_a_large_pool_at_any_rate(monkeypatch, tmp_
     assert (BUGS["all-threads-taken"] in alarms(found)) == (effect == "hangs")
 
 
+@pytest.mark.further
 def test_everyday_events_show_their_bugs(twins):
     sound, _ = twins("dead-pool", "dropped-on-sigterm", "dies-at-start")
     assert [bool(card.working) for card in sound.events] == [True] * 3

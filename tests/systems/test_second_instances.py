@@ -38,6 +38,7 @@ def test_each_cause_is_found_behind_a_front_that_keeps_its_connections(tmp_path)
     check_replicas(tmp_path, "local", seeds=True)
 
 
+@pytest.mark.further
 def test_choose_says_what_must_change_first(tmp_path):
     project = shutil.copytree(Path(__file__).parents[2] / "examples/gallery", tmp_path / "gallery")
     choice = pa.choose(project, "replicated", on="local", rate=50, survive="any", expect="p99<1s")

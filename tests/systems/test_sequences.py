@@ -10,6 +10,7 @@ import polyarch as pa
 pytestmark = [pytest.mark.systems, pytest.mark.usefixtures("namespaces")]
 
 
+@pytest.mark.further
 def test_each_kind_is_found_and_its_twin_is_cleared(tmp_path, monkeypatch):
     monkeypatch.chdir(shutil.copytree(Path(__file__).with_name("projects") / "sequences", tmp_path / "app"))
     found = pa.break_(on="local")

@@ -36,6 +36,7 @@ def test_the_example_has_a_late_call_and_an_ignored_refusal(tmp_path):
     assert found.calls.tested[0].faults == len(faults)
 
 
+@pytest.mark.further
 def test_a_late_job_is_overtaken_or_blocks_its_queue(tmp_path):
     project = shutil.copytree(HERE / "projects/jobs", tmp_path / "jobs")
     shutil.copy(HERE / "projects/effects/clients.py", project)

@@ -62,7 +62,10 @@ def leaks_in(texts, values, pattern):
 
 @pytest.mark.parametrize(
     ("password", "pattern"),
-    [("sunflower", ".{0,30}sunflower"), ("race", r".{0,30}(?:door:|doors/|opened with )race\b")],
+    [
+        ("sunflower", ".{0,30}sunflower"),
+        pytest.param("race", r".{0,30}(?:door:|doors/|opened with )race\b", marks=pytest.mark.further),
+    ],
 )
 def test_break_shares_no_secret(password, pattern):
     values = plant(post({"password": password}), door(password))

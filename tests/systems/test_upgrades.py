@@ -18,6 +18,7 @@ def with_a_queue(monkeypatch):
     return lambda kind: monkeypatch.setenv("QUEUE", kind)
 
 
+@pytest.mark.further
 def test_the_safe_twins_can_be_rolled_out(tmp_path, with_a_queue):
     with_a_queue("lenient")
     changes = *SAFE, "job with an ignored argument", "unknown migration"
