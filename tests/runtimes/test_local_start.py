@@ -93,3 +93,21 @@ def test_a_crash_during_a_restart_is_no_failure_to_start():
         assert not session.deaths
     finally:
         session.close()
+
+
+def test_links_can_be_healed_while_a_process_is_being_killed():
+    async def heal_meanwhile(x):
+        await x.control.pause("server-0")  # so that it cannot answer before it dies
+        healing = x.spawn(x.control.heal())
+        await x.sleep(0.05)
+        await x.control.crash("server-0")
+        await healing
+        await x.control.restart("server-0")
+        await x.client.put("key", 1)
+        return await x.client.get("key")
+
+    session = LocalSession(catalogue.architecture("single_server")())
+    try:
+        assert session.perform(heal_meanwhile) == 1
+    finally:
+        session.close()

@@ -531,8 +531,9 @@ class LocalControl(Control):
         rules = self._in_force()
         names = self._session.alive()
         told = await settle(*(x.at(f"agent-{name}", Agent).rules(rules) for name in names))
-        for name, answer in zip(names, told):  # a pool's process may have ended in the meantime
-            if isinstance(answer, Failure) and name not in self._session._children.pooled.processes:
+        may_have_ended = {*self._session._children.expected, *self._session._children.pooled.processes}
+        for name, answer in zip(names, told):
+            if isinstance(answer, Failure) and name not in may_have_ended:
                 raise answer
         for machine in self._session.machines:
             await _await(machine.disturb(rules))
