@@ -35,3 +35,41 @@ def test_the_verdict_needs_a_longer_outage_and_a_control(monkeypatch, takeover, 
     trial.elsewhere.percent = busy
     card = outage.broken(trial, "data", "data-0", Pace(down=0.8, long=2.0), {})
     assert (_weak([card]), bool(card.withheld)) == (said, not said)
+
+
+def failed(name, code):
+    return SimpleNamespace(name=name, intended=0.1, end=1.1, outcome="info", code=code)
+
+
+def without_users(monkeypatch, hit, controls):
+    """The card of a role with one process, after an outage with these operations and these controls."""
+    seen = outage.Outage(frozenset(), {}, restart=0.8, back=0.8, hit=hit)
+    monkeypatch.setattr(outage, "_outage", lambda *_: seen)
+    question = SimpleNamespace(runtime="local", rate=10, called="shop")
+    trial = Mock(question=question, nodes=lambda: {"users": 1}, history=Mock(side_effect=controls))
+    return outage.broken(trial, "users", "users-0", Pace(down=0.8, long=0.0), {})
+
+
+@pytest.mark.parametrize("code", ["timeout", "overloaded"])
+def test_an_overloaded_system_does_not_stop_because_of_the_kill(monkeypatch, code):
+    hit = [failed("browse", code)] * 9 + [failed("browse", "unreachable")]
+    card = without_users(monkeypatch, hit, [[failed("browse", code)]])
+    assert (card.single_point_of_failure, card.withheld, _weak([card])) == (False, ("browse",), [])
+
+
+def test_the_refusals_of_one_kind_prove_nothing_about_another(monkeypatch):
+    hit = [failed("login", "unreachable"), failed("browse", "timeout")]
+    card = without_users(monkeypatch, hit, [[failed("browse", "timeout")]])
+    assert (card.stopped, card.withheld) == (("login",), ("browse",))
+    assert _weak([card]) == ["login stops without users"]
+
+
+def test_refusals_need_no_control(monkeypatch):
+    card = without_users(monkeypatch, [failed("login", "unreachable"), failed("browse", "broken")], [])
+    assert _weak([card]) == ["everything stops without users"]
+
+
+def test_a_control_is_repeated_until_it_meets_a_rare_kind(monkeypatch):
+    hit = [failed("pay", "timeout"), get(0.2)]
+    card = without_users(monkeypatch, hit, [[get(0.2)], [get(0.2), get(0.2, "pay")]])
+    assert _weak([card]) == ["pay stops without users"]

@@ -152,6 +152,14 @@ def test_other_figures_change_sides() -> None:
     assert "50 % lower saturation throughput (500 instead of 1,000/s)" in cons
 
 
+def test_an_inconclusive_kill_is_no_advantage() -> None:
+    unknown = msgspec.structs.replace(PAYMENTS, working=(), withheld=("browse",))
+    pros, cons = balance(shops(unknown, SERVER))
+    assert not [line for line in (*pros, *cons) if "everything" in line]
+    perhaps = msgspec.structs.replace(STOCK, working=("browse",), withheld=("checkout",))
+    assert not [line for line in balance(shops(perhaps, SERVER)).pros if "everything works" in line]
+
+
 def test_wrong_results_speak_against_it_first() -> None:
     wrong = (Verdict(name="no order is lost", holds=False),)
     found = balance(shops(verdicts=wrong))

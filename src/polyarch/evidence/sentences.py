@@ -104,7 +104,7 @@ def _parts(result: Comparison, at: int, which: str) -> str:
     if which == "spare":
         roles = [card.role for card in cards if card.working and not card.stopped]
     else:
-        roles = [card.role for card in cards if card.stopped and not card.working]
+        roles = [card.role for card in cards if card.stops_everything]
     if len(roles) == len(cards) > 1:
         return "any one process"
     named = [f"{'any one' if run.nodes.get(role, 1) > 1 else 'the'} {role}" for role in roles]

@@ -127,7 +127,7 @@ def _style(role: str, run: RunRecord, cards: Sequence[BlastRadius]) -> str:
     full = fullest(run.saturation_utilisation)
     fill = _BOTTLENECK if full and full.role == role and full.share >= FULL else 'fill="none"'
     own = [card for card in cards if (card.architecture, card.role) == (run.architecture, role)]
-    if any(card.single_point_of_failure and not card.working for card in own):
+    if any(card.stops_everything for card in own):
         return f"{fill} {_VITAL}"
     if any(card.single_point_of_failure or card.partly for card in own):
         return f"{fill} {_NEEDED}"

@@ -346,7 +346,7 @@ def failures(comparison: Comparison) -> Balance:
     depends on."""
     run, *others = comparison.runs[:2]
     own_cards = [card for card in comparison.blast_radius if card.architecture == run.architecture]
-    kinds = {kind: None for card in own_cards for kind in (*card.working, *card.stopped)}
+    kinds = {kind: None for card in own_cards for kind in (*card.working, *card.stopped, *card.withheld)}
     nodes = {one.architecture: one.nodes for one in (run, *others)}
     whole: list[str] = []
     partly: dict[str, list[str]] = {}
@@ -355,7 +355,7 @@ def failures(comparison: Comparison) -> Balance:
         if card.way != "crash" or card.architecture not in vital:
             continue
         role = f"one {card.role}" if nodes[card.architecture].get(card.role, 1) > 1 else card.role
-        if card.single_point_of_failure and not card.working:
+        if card.stops_everything:
             vital[card.architecture].append(role)
         elif card.architecture == run.architecture and kinds.keys() <= set(card.working) - set(card.partly):
             whole.append(f"any {role}" if role.startswith("one ") else role)
@@ -370,7 +370,7 @@ def failures(comparison: Comparison) -> Balance:
     for name, roles in vital.items():
         if own and roles:
             cons = [f"everything stops without {several(own, 'or')} ({name}: without {several(roles, 'or')})"]
-        elif roles:
+        elif roles and all(card.working for card in own_cards):
             pros.append(f"no part whose loss stops everything ({name}: {several(roles)})")
     if own and not cons:
         cons = [f"everything stops without {several(own, 'or')}"]

@@ -432,7 +432,7 @@ def stops(card: BlastRadius) -> str:
     """Which kinds of operation stop while the process is down: ``checkout``, ``everything``, or nothing."""
     if not card.single_point_of_failure:
         return ""
-    return several(card.stopped) if card.working and card.stopped else "everything"
+    return "everything" if card.stops_everything or not card.stopped else several(card.stopped)
 
 
 def affected(card: BlastRadius) -> str:

@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable, Collection, Sequence
 from msgspec.structs import replace
 
 from polyarch.core.control import Control, Experimenter
-from polyarch.core.errors import Timeout
+from polyarch.core.errors import Overloaded, Timeout
 from polyarch.core.job import Done
 from polyarch.experiment.load.generator import Load, LoadClient, LoadResult
 from polyarch.experiment.probes.timing import Pace
@@ -36,6 +36,12 @@ _TRIES = 3
 
 _PROMPT = 0.9
 """The share of a control's operations that must succeed in time.  Any machine delays a few."""
+
+_CONTROLS = 5
+"""Maximum loads of a control.  A rare kind of operation may not occur in the first."""
+
+_OF_OVERLOAD = (Timeout.code, Overloaded.code)
+"""Failures that an overloaded system also has without a fault."""
 
 Repair = Callable[[], Awaitable[None]]
 
@@ -164,6 +170,15 @@ class Outage:
         """The kinds that seemed to stop although none of their operations failed."""
         return set(self.dead) - {d.name for d in self.bad if d.intended < self.restart}
 
+    def refused(self, done: Done) -> bool:
+        """Whether it failed in a way that overload does not explain."""
+        return not self.succeeded(done) and done.code not in _OF_OVERLOAD
+
+    def mostly_refused(self, kind: str) -> bool:
+        """Whether most operations of a kind were refused meanwhile."""
+        tried = [d for d in self.meanwhile if d.name == kind]
+        return 2 * sum(map(self.refused, tried)) > len(tried)
+
     def by_chance(self, common: Collection[str]) -> set[str]:
         """The rare kinds that seemed to stop only because a single operation was slow."""
         names = [d.name for d in self.meanwhile]
@@ -211,8 +226,9 @@ def broken(
         doubted = {name for name in doubted if not kinds[name]}
         is_busy = (trial.elsewhere.percent or 0.0) > BUSY
         is_certain = _passes_control(trial, again, doubted & _confirmed(again, is_busy=is_busy), rate, longer)
-    else:  # nothing could take over, so failures need no control
-        is_certain = bool(doubted - outage.waited) or _passes_control(trial, outage, doubted, rate, pace)
+    else:  # nothing could take over, so refusals need no control
+        doubted = {name for name in doubted if not outage.mostly_refused(name)}
+        is_certain = _passes_control(trial, outage, doubted, rate, pace)
     withheld = () if is_certain else tuple(sorted(doubted))
     kinds = {name: works for name, works in kinds.items() if name not in withheld}
     return replace(card_of(q, outage, kinds, role, process, way, rate, pace.down, partly), withheld=withheld)
@@ -223,7 +239,7 @@ def _confirmed(outage: Outage, *, is_busy: bool) -> set[str]:
     by itself, so only other failures count there."""
     early = [d for d in outage.meanwhile if d.intended < outage.restart - _CONFIRMING / 2]
     if is_busy:
-        early = [d for d in early if not outage.succeeded(d) and d.code != Timeout.code]
+        early = [d for d in early if outage.refused(d)]
     return {name for name, tries in Counter(d.name for d in early).items() if tries >= _TRIES}
 
 
@@ -234,8 +250,10 @@ def _passes_control(trial: Trial, outage: Outage, kinds: set[str], rate: float, 
         return False
     seconds = pace.down - pace.takeover
     load = Load(duration=seconds, rate=rate, account=0, name="control")
-    result = trial.load(load, phase="repeating the load without a fault")
-    tried = [d for d in trial.history(result.first) if d.name in kinds]
+    for _ in range(_CONTROLS):
+        result = trial.load(load, phase="repeating the load without a fault")
+        if tried := [d for d in trial.history(result.first) if d.name in kinds]:
+            break
     prompt = [d for d in tried if outage.succeeded(d) and d.end - d.intended < seconds / 2]
     return bool(prompt) and len(prompt) >= _PROMPT * len(tried)
 

@@ -476,6 +476,11 @@ class BlastRadius(Record, frozen=True, kw_only=True, omit_defaults=True):
     detail: str = ""
     """Further information: the operations that failed, with their failures."""
 
+    @property
+    def stops_everything(self) -> bool:
+        """Whether every kind of operation that was tried is known to stop."""
+        return self.single_point_of_failure and not self.working and not self.withheld
+
 
 class Silence(Record, frozen=True, kw_only=True, omit_defaults=True):
     """The effects of losing an architecture's machines, which fall silent, one after another."""

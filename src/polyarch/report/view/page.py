@@ -182,7 +182,7 @@ def _figures(record: RunRecord | None, comparison: Comparison) -> Iterator[tuple
     cards = [card for card in comparison.blast_radius if card.architecture == record.architecture]
     if cards:
         weak = [card.role for card in cards if card.single_point_of_failure]
-        weak += [f"perhaps {card.role}" for card in cards if card.withheld]
+        weak += [f"perhaps {card.role}" for card in cards if card.withheld and card.role not in weak]
         yield "cannot lose", ", ".join(weak) or "nothing: it survives the loss of any role"
 
 
