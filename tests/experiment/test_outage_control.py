@@ -61,7 +61,7 @@ def test_the_refusals_of_one_kind_prove_nothing_about_another(monkeypatch):
     hit = [failed("login", "unreachable"), failed("browse", "timeout")]
     card = without_users(monkeypatch, hit, [[failed("browse", "timeout")]])
     assert (card.stopped, card.withheld) == (("login",), ("browse",))
-    assert _weak([card]) == ["login stops without users"]
+    assert _weak([card]) == ["login stops without users", "the full effect of losing users is not known"]
 
 
 def test_refusals_need_no_control(monkeypatch):

@@ -478,13 +478,14 @@ def _weak(cards: Sequence[BlastRadius]) -> list[str]:
     lines = [f"everything stops without {several(whole, 'or')}"] if whole else []
     if len(stopped) > _MOST:  # the table of failures lists them all
         some = {role: None for roles in stopped.values() for role in roles}
-        return [
-            *lines,
-            f"some operations stop when one of {len(some)} {'other ' if whole else ''}parts fails",
-        ]
-    lines += [f"{stop(what)} without {several(roles, 'or')}" for what, roles in stopped.items()]
-    if partly := {card.role: None for card in cards if card.partly and not card.single_point_of_failure}:
-        lines.append(f"some operations fail or wait without {several(partly, 'or')}")
+        lines.append(f"some operations stop when one of {len(some)} {'other ' if whole else ''}parts fails")
+    else:
+        lines += [f"{stop(what)} without {several(roles, 'or')}" for what, roles in stopped.items()]
+        if partly := {card.role: None for card in cards if card.partly and not card.single_point_of_failure}:
+            lines.append(f"some operations fail or wait without {several(partly, 'or')}")
+    unknown = {card.role: None for card in cards if card.withheld}
+    if lines and unknown:  # without other lines, the answer says that survival was not tested
+        lines.append(f"the full effect of losing {several(unknown, 'or')} is not known")
     return lines or (["keeps working without any one process"] if cards and not _unexercised(cards) else [])
 
 
