@@ -17,6 +17,7 @@ from polyarch.experiment.settings.reserved import RESERVED
     ("command", "says"),
     [
         ("rnu raft", 'Did you mean "run"'),
+        ("zzzz", '"zzzz"; see polyarch --help'),
         ("run", "needs an ARCHITECTURE"),
         ("run rafft", "did you mean 'raft'"),
         ("run kv", "kv is a job; architectures that offer it: "),

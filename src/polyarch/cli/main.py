@@ -303,6 +303,7 @@ def _misread(error: cyclopts.CycloptsError, line: str, tokens: list[str]) -> str
         return f"--{name} needs a value{hint}"
     if isinstance(error, cyclopts.UnusedCliTokensError):
         return f"unexpected argument: {' '.join(error.unused_tokens or [])!r}" + hint
+    line = line.partition(" Available commands:")[0]  # the parser lists only the first few
     return line.rstrip(".") + ("" if line.endswith("?") else hint)
 
 
