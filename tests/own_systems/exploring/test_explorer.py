@@ -158,6 +158,23 @@ def test_a_wrong_second_login_is_an_obstacle():
     assert "could not log in as bob; check the user" in explored(Staff(), logins).obstacle
 
 
+class Tree(Club):
+    """Every page has a form that creates a page below it."""
+
+    def respond(self, request):
+        if request.method == "GET":
+            action = f"{request.target.rstrip('/')}/create"
+            page = f"<form method=post action={action}><input name=slug><button>Create</button></form>"
+            return Response(200, page.encode(), "text/html")
+        path = request.target.removesuffix("create") + request.body.decode().removeprefix("slug=")
+        self.db.execute("INSERT INTO books (title) VALUES (?)", [path])
+        return Response(303, headers={"location": path})
+
+
+def test_a_tree_of_pages_is_not_descended_without_end():
+    assert {write.count("heron") for write in writes_of(explored(Tree()))} == {0, 1, 2, 3}
+
+
 class OneCopy(Club):
     """A book can be lent only once."""
 
