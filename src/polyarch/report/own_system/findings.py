@@ -236,7 +236,7 @@ def findings_lines(found: Diagnosis, width: int, room: Room | None) -> list[Rend
     harmless = [group[0] for group in warnings if group[0].cause != REPEATED_AMOUNT]
     for heading, listed in (
         ("Only you know whether these are meant; --full explains", repeats),
-        ("Users saw no lasting harm from these; --full explains", harmless),
+        ("The journey showed no lasting harm from these; --full explains", harmless),
     ):
         if listed:
             lines.append(_heading(heading, listed, "warning", room))

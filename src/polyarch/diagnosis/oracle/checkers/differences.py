@@ -145,7 +145,7 @@ def _items(usual: Usual, seen: Observation, compared: Comparison) -> Iterator[It
 def guesses(compared: Comparison) -> Iterator[Item]:
     """A doubt for each unusual number that is harmless only if it is an id."""
     for kind in compared.guessed:
-        clause = f"{name_of(kind)} has an unusual number, which may be an id"
+        clause = f"{name_of(kind)} has an unusual number that may be an id"
         yield Item("left", kind, clause, doubtful=True)
         yield Item("repeated", kind, clause, doubtful=True)
 
