@@ -11,6 +11,7 @@ from reading_club import TABLES, answer, digest, rows_of
 
 from polyarch.core import Response
 from polyarch.own_systems.exploring import trail
+from polyarch.own_systems.exploring.addresses import route_of
 from polyarch.own_systems.exploring.explorer import explore
 from polyarch.own_systems.exploring.values import Account
 from polyarch.own_systems.feeds.feed import Change
@@ -173,6 +174,11 @@ class Tree(Club):
 
 def test_a_tree_of_pages_is_not_descended_without_end():
     assert {write.count("heron") for write in writes_of(explored(Tree()))} == {0, 1, 2, 3}
+
+
+def test_a_post_below_its_date_is_not_the_archive_of_that_day():
+    assert route_of("/2026/01/09/heronmade/") == "/*/*/*/*/"
+    assert route_of("/2026/01/09/") == "/*/*/*/"
 
 
 class OneCopy(Club):

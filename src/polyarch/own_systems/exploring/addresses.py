@@ -12,9 +12,10 @@ _HERE = (None, "localhost", "127.0.0.1", "0.0.0.0")
 _NUMBER = re.compile(r"(?<![A-Za-z0-9])\d+(?![A-Za-z0-9])")
 _WAY_BACK = re.compile(r"next|redirect.*|return.*")
 """Fields of a query that only say where to go afterwards."""
-_NESTED = re.compile(r"(/\*){4,}(?=/|$)")
-"""Three names in a row may be an owner, a project and an item.  More are a tree, such as a wiki's pages, in
-which every page that the explorer creates would offer new routes."""
+_NAME = rf"/[^/]*{INVENTED.pattern}[^/]*"
+_NESTED = re.compile(rf"((?:{_NAME}){{3}})(?:{_NAME})+", INVENTED.flags)
+"""Three invented names in a row may be an owner, a project and an item.  More are a tree, such as a wiki's
+pages, in which every page that the explorer creates would offer new routes."""
 
 
 def own_target(page: str, address: str) -> str:
@@ -32,13 +33,13 @@ def own_target(page: str, address: str) -> str:
 def route_of(target: str) -> str:
     """An address without its ids and invented names, and with only the names in its query."""
     path, _, query = target.partition("?")
+    path = _NESTED.sub(r"\1", path)
     parts = ["*" if INVENTED.search(part) or random_parts(part) else part for part in path.split("/")]
     names = set()
     for name, value in parse_qsl(query, keep_blank_values=True):
         if not _WAY_BACK.fullmatch(name):
             names.add(f"{name}={value}" if name in ("action", "op", "do", "controller") else name)
-    route = _NESTED.sub("/*/*/*", _NUMBER.sub("*", "/".join(parts)))
-    return route + ("?" + "&".join(sorted(names)) if names else "")
+    return _NUMBER.sub("*", "/".join(parts)) + ("?" + "&".join(sorted(names)) if names else "")
 
 
 def are_alike(route: str, other: str) -> bool:
