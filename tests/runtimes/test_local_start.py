@@ -74,40 +74,35 @@ def test_processes_start_as_new_programs_if_the_starter_fails(monkeypatch: pytes
     assert "polyarch.runtimes.local.child" in program
 
 
-def test_a_crash_during_a_restart_is_no_failure_to_start():
-    async def crash_twice(x):
-        await x.control.crash("server-0")
-        killed = session.home.processes["server-0"]
-        restart = x.spawn(x.control.restart("server-0"))
-        while session.home.processes["server-0"] is killed:
-            await x.sleep(0.001)
-        await x.control.crash("server-0")
-        await restart
+async def crash_during_a_restart(x, session):
+    await x.control.crash("server-0")
+    killed = session.home.processes["server-0"]
+    restart = x.spawn(x.control.restart("server-0"))
+    while session.home.processes["server-0"] is killed:
+        await x.sleep(0.001)
+    await x.control.crash("server-0")
+    await restart
+
+
+async def crash_while_links_are_healed(x, session):
+    await x.control.pause("server-0")  # so that it cannot answer before it dies
+    healing = x.spawn(x.control.heal())
+    await x.sleep(0.05)
+    await x.control.crash("server-0")
+    await healing
+
+
+@pytest.mark.parametrize("crash", [crash_during_a_restart, crash_while_links_are_healed])
+def test_a_crash_during_a_repair_does_not_end_the_run(crash):
+    async def experiment(x):
+        await crash(x, session)
         await x.control.restart("server-0")
         await x.client.put("key", 1)
         return await x.client.get("key")
 
     session = LocalSession(catalogue.architecture("single_server")())
     try:
-        assert session.perform(crash_twice) == 1
+        assert session.perform(experiment) == 1
         assert not session.deaths
-    finally:
-        session.close()
-
-
-def test_links_can_be_healed_while_a_process_is_being_killed():
-    async def heal_meanwhile(x):
-        await x.control.pause("server-0")  # so that it cannot answer before it dies
-        healing = x.spawn(x.control.heal())
-        await x.sleep(0.05)
-        await x.control.crash("server-0")
-        await healing
-        await x.control.restart("server-0")
-        await x.client.put("key", 1)
-        return await x.client.get("key")
-
-    session = LocalSession(catalogue.architecture("single_server")())
-    try:
-        assert session.perform(heal_meanwhile) == 1
     finally:
         session.close()
