@@ -31,6 +31,8 @@ RECORDS = {
     "dca4b5b4/records/as.json": pa.Diagnosis,
     "dca4b5b4/records/checkout.json": pa.Diagnosis,
     "dca4b5b4/records/since.json": pa.Diagnosis,
+    "ebd8828f/records/as.json": pa.Diagnosis,
+    "ebd8828f/records/explored.json": pa.Diagnosis,
 }
 
 NEWEST = {

@@ -13,7 +13,10 @@ from pathlib import Path
 import pytest
 
 STORED = Path(__file__).with_name("stored")
-OLDER = [pytest.param(one, marks=pytest.mark.further) for one in ("43c6957", "fac4880", "3ebcbcd", "975eb9f")]
+OLDER = [
+    pytest.param(release, marks=pytest.mark.further)
+    for release in ("43c6957", "fac4880", "3ebcbcd", "975eb9f", "dca4b5b4")
+]
 
 CASES = {
     "schedule of an own file": ("replay schedule.json store.py", 1, "Reproduced exactly"),
@@ -86,7 +89,7 @@ def test_a_program_runs(python, program):
 
 
 @pytest.mark.systems
-@pytest.mark.parametrize("release", [*OLDER, "dca4b5b4"])
+@pytest.mark.parametrize("release", [*OLDER, "ebd8828f"])
 def test_the_files_and_programs_of_a_release_work(release):
     path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
     done = subprocess.run(
