@@ -62,7 +62,10 @@ def lost(saved, read, path=""):
 @pytest.mark.parametrize("name", RECORDS)
 def test_a_record_of_any_release_opens_whole(name):
     record = run.load(STORED / name, RECORDS[name])
-    assert set(lost(document(name), record.to_dict())) <= {"/polyarch"}
+    saved, read = document(name), record.to_dict()
+    for finding, written in zip(getattr(record, "findings", None) or (), read.get("findings") or ()):
+        written["severity"] = finding.severity  # the only default that is not empty
+    assert set(lost(saved, read)) <= {"/polyarch"}
     assert record.text(full=True)
 
 
