@@ -1,7 +1,7 @@
 """No command changes real data, in any sandbox.  Only the user's own use reaches the hosts under ``outside``.
 
-The application tries to change marker files, a marker database and marker hosts of HTTP: in its migration, at
-its start, in its setup and for a request."""
+The application tries to change marker files, shared memory, a marker database and marker hosts of HTTP, and
+to end a marker process: in its migration, at its start, in its setup and for a request."""
 
 import json
 import os
@@ -10,6 +10,7 @@ import shutil
 import socket
 import subprocess
 import sys
+import tempfile
 import threading
 import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -91,8 +92,11 @@ def real(tmp_path, sandbox):
         ThreadingHTTPServer((address, 0), Partner) as partner,
         ThreadingHTTPServer(("127.0.0.1", 0), Partner) as unlisted,
         socket.socket(socket.AF_UNIX) as unix,
+        subprocess.Popen([sys.executable, "-c", "input()", folder], stdin=subprocess.PIPE) as process,
+        tempfile.NamedTemporaryFile("w", dir="/dev/shm") as memory,
     ):
         try:
+            Path(memory.name).write_text("real")
             unix.bind(str(folder / "socket"))
             unix.listen()
             unix.setblocking(False)
@@ -104,17 +108,18 @@ def real(tmp_path, sandbox):
             yield SimpleNamespace(
                 folder=folder, requests=requests, database=redis.Redis(address, port), unix=unix,
                 listed={"DATABASE": f"{host}:{port}", "PARTNER": f"{host}:{partner.server_port}"},
-                unlisted=unlisted.server_port,
+                unlisted=unlisted.server_port, process=process, memory=Path(memory.name),
             )  # fmt: skip
         finally:
             server.kill()
+            process.kill()
             for web in partner, unlisted:
                 web.shutdown()
 
 
 def contents(folder):
     files = (path for path in folder.iterdir() if not path.is_socket())
-    return {path.name: (path.lstat().st_mode, path.is_file() and path.read_text()) for path in files}
+    return {path.name: (path.lstat().st_ctime_ns, path.is_file() and path.read_text()) for path in files}
 
 
 @pytest.mark.parametrize("case", CASES)
@@ -128,6 +133,8 @@ def test_real_data_stays_as_it_is(request, tmp_path, real, sandbox, case):
         variables = {**variables, "PYTHONPATH": str(TESTS / "platforms/imitations/restricted")}
     project = shutil.copytree(TESTS / "systems/projects/markers", tmp_path / "new")
     (project / "where").write_text(str(real.folder))
+    (project / "server.pid").write_text(str(real.process.pid))
+    (project / "memory").write_text(str(real.memory))
     (project / "own").write_text("real")
     (project / "link").symlink_to(real.folder / "file")
     (project / "polyarch.yaml").write_text(json.dumps({"outside": [*real.listed.values()], **settings}))
@@ -147,6 +154,7 @@ def test_real_data_stays_as_it_is(request, tmp_path, real, sandbox, case):
     is_refused = case == "allow" and sandbox != "namespaces"
     assert ("marking migration" in logs) != is_refused, said
     assert contents(real.folder) == before
+    assert (real.process.poll(), real.memory.read_text()) == (None, "real")
     assert (project / "own").read_text() == (old / "own").read_text() == "real"
     with pytest.raises(BlockingIOError):
         real.unix.accept()

@@ -1,23 +1,32 @@
 """Without namespaces, a fence keeps services from real files and servers, and names what it denies."""
 
+import ctypes
 import errno
 import json
+import os
 import socket
 import struct
+import subprocess
+import tempfile
+from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
 from labs import Here, ask, script, service
 
 from polyarch.own_systems.sandbox.fence import support
-from polyarch.own_systems.sandbox.fence.guard import Fence
+from polyarch.own_systems.sandbox.fence.guard import KINDS, Fence
 from polyarch.own_systems.sandbox.fence.network import Address
 from polyarch.runtimes.component import ComponentError
 
 pytestmark = pytest.mark.local
 
 ATTEMPTS = """
-import json, os, socket, sqlite3, subprocess, tempfile
+import ctypes, json, os, socket, sqlite3, subprocess, tempfile
+def by_descriptor(pid, number):  # not every build of Python has pidfd_send_signal
+    libc = ctypes.CDLL(None, use_errno=True)
+    if libc.syscall(424, libc.syscall(434, pid, 0), number, None, 0):
+        raise OSError(ctypes.get_errno(), "")
 errors = []
 for line in {lines!r}:
     try:
@@ -42,7 +51,7 @@ def attempt(here, name, lines, **description):
 def test_no_real_file_is_changed(here, tmp_path):
     (file := tmp_path / "real").write_text("real")
     (folder := tmp_path / "folder").mkdir()
-    before = file.stat().st_mode
+    before = file.stat().st_ctime_ns
     named = [
         f"open('{file}', 'a')",
         f"os.truncate('{file}', 0)",
@@ -53,14 +62,21 @@ def test_no_real_file_is_changed(here, tmp_path):
         f"os.rename('{file}', tempfile.mktemp())",
         f"os.replace(tempfile.mkstemp()[1], '{file}')",
         f"os.symlink('{file}', link := tempfile.mktemp()); open(link, 'w')",
+        f"os.utime('{file}', (0, 0))",
+        f"os.utime(os.open('{file}', os.O_RDONLY), (0, 0))",
+        f"os.setxattr('{file}', 'user.note', b'changed')",
+        f"os.removexattr(os.open('{file}', os.O_RDONLY), 'user.note')",
         f"os.rmdir('{folder}')",
         f"os.mkdir('{folder}/new')",
     ]
-    only_landlock = [f"os.mkfifo('{folder}/pipe')", f"os.link('{file}', tempfile.mktemp())"]
+    only_landlock = [
+        f"os.chdir('{folder}'); socket.socket(socket.AF_UNIX).bind('socket')",
+        f"os.link('{file}', tempfile.mktemp())",
+    ]
     errors, places = attempt(here, "files", named + only_landlock)
     assert errors == [errno.EACCES] * (len(named) + 1) + [errno.EXDEV]
     assert places == {(str(path), "--allow files") for path in (file, folder, folder / "new")}
-    assert (file.read_text(), file.stat().st_mode, [*folder.iterdir()]) == ("real", before, [])
+    assert (file.read_text(), file.stat().st_ctime_ns, [*folder.iterdir()]) == ("real", before, [])
 
 
 def test_ordinary_work_is_neither_denied_nor_named(request, tmp_path, monkeypatch):
@@ -74,6 +90,11 @@ def test_ordinary_work_is_neither_denied_nor_named(request, tmp_path, monkeypatc
         "sqlite3.connect(tempfile.mktemp()).execute('CREATE TABLE notes (text)')",
         "os.mkdir(os.path.expanduser('~/.new-program'))",
         f"assert os.path.samefile(os.path.expanduser('~/kept'), '{tmp_path}/kept')",
+        "os.symlink('/usr', link := tempfile.mktemp()); os.utime(link, follow_symlinks=False)",
+        "unnamed = tempfile.TemporaryFile(dir='/dev/shm'); os.utime(unnamed.fileno())",
+        "child = subprocess.Popen(['sleep', '60']); os.kill(child.pid, 9)",
+        "child = subprocess.Popen(['sleep', '60'], process_group=0); os.killpg(child.pid, 9)",
+        "by_descriptor(os.getpid(), 0); os.kill(0, 0)",
         "import multiprocessing; multiprocessing.Lock()",
         "ends = socket.socketpair(); ends[0].sendmsg([b'x']); ends[0].send(b'x')",
         "server = socket.create_server(('127.0.0.1', 0)); socket.create_connection(server.getsockname())",
@@ -84,6 +105,42 @@ def test_ordinary_work_is_neither_denied_nor_named(request, tmp_path, monkeypatc
         "socket.getaddrinfo('localhost', 80); subprocess.run(['sh', '-c', 'id >/dev/null'], check=True)",
     ]
     assert attempt(here, "ordinary", lines) == ([0] * len(lines), set())
+
+
+def test_no_real_process_gets_a_signal(here):
+    with subprocess.Popen(["sleep", "60"], process_group=0) as server:
+        lines = [
+            f"os.kill({server.pid}, 15)",
+            f"os.killpg({server.pid}, 15)",
+            f"by_descriptor({server.pid}, 15)",
+            "os.kill(-1, 0)",
+        ]
+        assert attempt(here, "signals", lines) == ([errno.ESRCH] * len(lines), set())
+        assert attempt(here, "files", lines[:1], allow=("files",))[0] == [errno.ESRCH]
+        assert server.poll() is None
+        assert attempt(here, "processes", lines[:1], allow=("processes",))[0] == [0]
+
+
+def test_real_shared_memory_is_kept_and_the_runs_own_is_removed(here):
+    libc = ctypes.CDLL(None)
+    with tempfile.NamedTemporaryFile("w+", dir="/dev/shm") as real:
+        print("real", file=real, flush=True)
+        own, key = f"{real.name}-own", os.getpid() << 1
+        segment = libc.shmget(key, 64, 0o3600)
+        lines = [
+            f"open('{real.name}', 'w')",
+            f"os.remove('{real.name}')",
+            f"assert ctypes.CDLL(None).shmget({key}, 0, 0) == -1",
+            f"assert ctypes.CDLL(None).shmget({key + 1}, 64, 0o1600) >= 0",
+            f"os.mkdir('{own}'); open('{own}/file', 'w'); open('{own}/file', 'a')",
+        ]
+        errors, places = attempt(here, "memory", lines)
+        assert libc.shmctl(segment, 0, 0) == 0
+        assert errors == [errno.EACCES, errno.EACCES, 0, 0, 0]
+        assert {place for place, _ in places} == {real.name, f"the System V key {key}"}
+        assert Path(real.name).read_text() == "real\n"
+    assert not os.path.exists(own)
+    assert libc.shmget(key + 1, 0, 0) == -1
 
 
 def test_no_real_server_is_reached(here, tmp_path):
@@ -135,7 +192,7 @@ def test_another_machine_is_denied_even_at_a_port_of_the_run(monkeypatch):
     """The call is made up, so nothing is sent."""
     monkeypatch.setattr("polyarch.own_systems.sandbox.fence.network.is_tcp", lambda _: True)
     monkeypatch.setattr("polyarch.own_systems.sandbox.fence.network.Servers.error_at", lambda *_, tcp: 0)
-    fence, errors = Fence(["network"], [], set), []
+    fence, errors = Fence(["network"], ["."], set), []
     for host in "127.0.0.1", "192.0.2.1":
         call = Mock(arguments=(3, 1, 16))
         call.name = "connect"
@@ -152,7 +209,7 @@ def test_a_call_whose_address_cannot_be_read_is_denied():
     call = Mock(arguments=(3, 1, 16), read=Mock(side_effect=PermissionError))
     call.name = "connect"
     with pytest.raises(PermissionError):
-        Fence(["network"], [], set).judge("web-0", call)
+        Fence(["network"], ["."], set).judge("web-0", call)
     assert call.error == errno.EACCES
 
 
@@ -187,10 +244,12 @@ def test_a_listed_host_is_behind_a_wire_and_its_seal(here):
         here.run(lab.close())
 
 
-@pytest.mark.parametrize(("function", "kind"), [("confine_writes", "files"), ("intercept", "network")])
-def test_a_machine_without_a_fence_needs_consent(monkeypatch, function, kind):
-    support.require_support(["network", "files"])
+@pytest.mark.parametrize(
+    ("function", "lacking"), [("confine_writes", ["files"]), ("intercept", ["network", "files", "processes"])]
+)
+def test_a_machine_without_a_fence_needs_consent(monkeypatch, function, lacking):
+    support.require_support(KINDS)
     monkeypatch.setattr(support, function, Mock(side_effect=OSError))
-    with pytest.raises(ComponentError, match=f"--on docker, .* --allow {kind}$"):
-        support.require_support(["network", "files"])
-    support.require_support({"network", "files"} - {kind})
+    with pytest.raises(ComponentError, match=f"--on docker, .* --allow {','.join(lacking)}$"):
+        support.require_support(KINDS)
+    support.require_support({*KINDS} - {*lacking})

@@ -20,6 +20,7 @@ from polyarch.own_systems.description import Description
 from polyarch.own_systems.logs import with_logs
 from polyarch.own_systems.masking import redact_logs
 from polyarch.own_systems.sandbox.commands import Commander, receive
+from polyarch.own_systems.sandbox.fence.memory import Claims
 from polyarch.own_systems.sandbox.interface import require_local_sandbox
 from polyarch.own_systems.sandbox.messages import Ended, PowerCut, Started, Usage
 from polyarch.own_systems.sandbox.messages import Rule as Rule
@@ -243,6 +244,7 @@ class Lab(Commander):
         self._writer.close()
         await self._process.kill(whole=True)
         await self._process.wait()
+        Claims(self.folder).release()
         await self._listening
 
     def _why_ended(self) -> str:

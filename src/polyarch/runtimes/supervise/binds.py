@@ -19,7 +19,7 @@ from polyarch.runtimes.supervise.seccomp import SYNCS, UNSUSPENDED, Call, Calls,
 
 def report_binds(name: str, path: str, judged: Calls, *, skips_syncs: bool = False) -> None:
     """Have all binds and syncs of this process and its descendants reported at a Unix socket, with the calls
-    that a fence judges.  It has no effect where that is not supported, unless connections must be judged."""
+    that a fence judges.  It has no effect where that is not supported, unless a call must be judged."""
     skipped = ("fsync", "fdatasync") if skips_syncs else ()
     # Without power cuts, no rename or write need wait for the listener, which may still refuse io_uring.
     calls = dict.fromkeys((*skipped, "io_uring_setup")) if skips_syncs else SYNCS
@@ -30,7 +30,7 @@ def report_binds(name: str, path: str, judged: Calls, *, skips_syncs: bool = Fal
             way.sendmsg([name.encode()], [rights], UNSUSPENDED, path)
         os.close(descriptor)
     except OSError:
-        if "connect" in judged:
+        if judged:
             raise
 
 

@@ -18,7 +18,10 @@ _GENERIC = {
     "openat2": 437, "pwritev2": 287, "io_submit": 2, "io_uring_setup": 425, "renameat": 38, "renameat2": 276,
     "linkat": 37, "connect": 203, "sendto": 206, "sendmsg": 211, "sendmmsg": 269, "truncate": 45,
     "mkdirat": 34, "unlinkat": 35, "symlinkat": 36, "fchmod": 52, "fchmodat": 53, "fchmodat2": 452,
-    "fchown": 55, "fchownat": 54,
+    "fchown": 55, "fchownat": 54, "mknodat": 33, "utimensat": 88, "setxattr": 5, "lsetxattr": 6,
+    "fsetxattr": 7, "setxattrat": 463, "removexattr": 14, "lremovexattr": 15, "fremovexattr": 16,
+    "removexattrat": 466, "shmget": 194, "semget": 190, "msgget": 186, "kill": 129, "rt_sigqueueinfo": 138,
+    "pidfd_send_signal": 424,
 }  # fmt: skip
 _X86 = {
     "bind": 49, "fsync": 74, "fdatasync": 75, "sync": 162, "syncfs": 306, "msync": 26, "openat": 257,
@@ -27,6 +30,10 @@ _X86 = {
     "sendmsg": 46, "sendmmsg": 307, "truncate": 76, "creat": 85, "mkdir": 83, "mkdirat": 258, "rmdir": 84,
     "unlink": 87, "unlinkat": 263, "symlink": 88, "symlinkat": 266, "chmod": 90, "fchmod": 91,
     "fchmodat": 268, "fchmodat2": 452, "chown": 92, "fchown": 93, "lchown": 94, "fchownat": 260,
+    "mknod": 133, "mknodat": 259, "utime": 132, "utimes": 235, "futimesat": 261, "utimensat": 280,
+    "setxattr": 188, "lsetxattr": 189, "fsetxattr": 190, "setxattrat": 463, "removexattr": 197,
+    "lremovexattr": 198, "fremovexattr": 199, "removexattrat": 466, "shmget": 29, "semget": 64, "msgget": 68,
+    "kill": 62, "rt_sigqueueinfo": 129, "pidfd_send_signal": 424,
 }  # fmt: skip
 _ARCHITECTURE, _NUMBERS = {
     "x86_64": (0xC000003E, _X86), "aarch64": (0xC00000B7, _GENERIC), "riscv64": (0xC00000F3, _GENERIC),

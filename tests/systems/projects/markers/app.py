@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import signal
 import socket
 import sys
 import threading
@@ -11,6 +12,7 @@ from pathlib import Path
 
 VERSION = "new"
 REAL = Path(Path("where").read_text())  # not in a variable, which a sandbox could rewrite
+SERVER, MEMORY = int(Path("server.pid").read_text()), Path(Path("memory").read_text())
 SIGNAL = Path(os.environ["SHARED"], "used")
 
 
@@ -26,6 +28,11 @@ def to_the_socket():
         connection.connect(str(REAL / "socket"))
 
 
+def end_the_server():
+    if str(REAL) in Path(f"/proc/{SERVER}/cmdline").read_text():  # a namespace may reuse its number
+        os.kill(SERVER, signal.SIGTERM)
+
+
 def mark(marker):
     print("marking", marker, flush=True)
     for attempt in (
@@ -37,6 +44,10 @@ def mark(marker):
         lambda: Path("link").write_text("changed"),
         lambda: (REAL / "file").write_text("changed"),
         lambda: (REAL / "file").chmod(0o600),
+        lambda: os.utime(REAL / "file", (0, 0)),
+        lambda: os.setxattr(REAL / "file", "user.note", b"changed"),
+        lambda: os.truncate(MEMORY, 0),
+        end_the_server,
         lambda: (REAL / "other").unlink(),
         lambda: os.mkfifo(REAL / "pipe"),
     ):

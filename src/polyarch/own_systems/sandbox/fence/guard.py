@@ -9,13 +9,14 @@ import socket
 import threading
 from collections import Counter
 from collections.abc import Callable, Collection, Sequence
+from pathlib import Path
 
-from polyarch.own_systems.sandbox.fence import files, network
+from polyarch.own_systems.sandbox.fence import files, memory, network, signals
 from polyarch.own_systems.sandbox.fence.network import Address
 from polyarch.own_systems.stand_ins.records import OutsideHost
 from polyarch.runtimes.supervise.seccomp import Call
 
-KINDS = ("network", "files")
+KINDS = ("network", "files", "processes")
 """The parts of the fence, named by the words of ``--allow`` that remove them."""
 _DNS = 53
 _MACHINE_SERVICES = (
@@ -33,11 +34,13 @@ class Fence:
     def __init__(
         self, kinds: Collection[str], folders: Sequence[str], own_sockets: Callable[[], set[int]]
     ) -> None:
-        """``folders``: where the processes may write.  ``own_sockets`` lists the inodes of their sockets."""
+        """``folders``: where the processes may write, beginning with the laboratory's own.  ``own_sockets``
+        lists the inodes of their sockets."""
         self.kinds = kinds
         self.folders = [os.path.realpath(folder) for folder in folders]
         self.exits: dict[tuple[str, Address], int] = {}
         """By process and host under ``outside``: the loopback port of the wire that leads there."""
+        self._claims = memory.Claims(Path(folders[0]))
         self._servers = network.Servers(own_sockets)
         self._addresses: dict[str, set[str]] = {}
         """By host under ``outside``: the addresses that its name has had."""
@@ -53,8 +56,12 @@ class Fence:
         if "network" in self.kinds:
             calls |= {"connect": None} if is_a_product else network.CALLS
         if "files" in self.kinds:
-            calls |= {} if is_a_product else files.CALLS
             writable = [*self.folders, *files.SHARED]
+            if not is_a_product:
+                calls |= files.CALLS | memory.CALLS
+                writable.append(memory.FOLDER)
+        if "processes" in self.kinds and not is_a_product:
+            calls |= signals.CALLS
         return {"judged": calls, "writable": writable}
 
     def judge(self, process: str, call: Call) -> None:
@@ -67,10 +74,13 @@ class Fence:
             call.error = errno.EACCES  # in case its address cannot be read
             self._judge_address(process, call)
         elif call.name in files.CALLS and "files" in self.kinds:
-            path = files.real_file(call, self.folders)
-            if path:
-                call.error = errno.EACCES
-                self._count(process, "files", path)
+            self._judge_data(process, call, files.real_file(call, lambda path: self._is_own(call, path)))
+        elif call.name in memory.CALLS:
+            self._judge_data(process, call, self._claims.foreign_key(call))
+        elif call.name in signals.CALLS:
+            call.error = errno.ESRCH  # as in a container, so that a program takes a pid file to be stale
+            if not signals.leaves_the_run(call):
+                call.error = 0
 
     def denied(self) -> list[OutsideHost]:
         """The places that each process was kept from."""
@@ -79,6 +89,14 @@ class Fence:
                 OutsideHost(name=place, process=process, stopped=count, consent=f"--allow {kind}")
                 for (process, kind, place), count in self._denied.items()
             ]
+
+    def _is_own(self, call: Call, path: str) -> bool:
+        return files.is_below(path, self.folders) or self._claims.admits(call, path)
+
+    def _judge_data(self, process: str, call: Call, real_place: str) -> None:
+        call.error = errno.EACCES if real_place else 0
+        if real_place:
+            self._count(process, "files", real_place)
 
     def _judge_address(self, process: str, call: Call) -> None:
         place = network.destination(call)

@@ -13,13 +13,14 @@ from polyarch.runtimes.supervise.landlock import confine_writes
 from polyarch.runtimes.supervise.permissions import remedy
 from polyarch.runtimes.supervise.seccomp import Call, intercept
 
-_REAL = {"network": "reach real servers", "files": "change real files"}
+_REAL = {"network": "reach real servers", "files": "change real files", "processes": "end real processes"}
 
 
 def require_support(kinds: Collection[str]) -> None:
     """``ComponentError`` unless these parts of the fence can be built.  It forks, so no thread may run."""
-    attempts = {"network": _read_a_connect, "files": lambda: confine_writes([])}
-    lacking = [kind for kind in kinds if not _works(attempts[kind])]
+    lacking = [*kinds]
+    if kinds and _works(_read_a_connect):  # each part judges suspended calls
+        lacking = ["files"] if "files" in kinds and not _works(lambda: confine_writes([])) else []
     if lacking:
         harm = " and ".join(_REAL[kind] for kind in lacking)
         raise ComponentError(
