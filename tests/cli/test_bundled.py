@@ -2,7 +2,6 @@
 
 import io
 import re
-import shutil
 from pathlib import Path
 
 import pytest
@@ -44,7 +43,7 @@ def test_a_full_disk_leaves_no_half_example(polyarch, tmp_path, monkeypatch, nam
     def full(*_):
         raise OSError(28, "No space left on device")
 
-    monkeypatch.setattr(shutil, "copyfile", full)
+    monkeypatch.setattr("os.fsync", full)
     assert "No space left" in polyarch.complaint("new", "example", name)
     assert list(tmp_path.iterdir()) == []
 

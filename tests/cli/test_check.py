@@ -341,7 +341,7 @@ def test_ctrl_c_while_it_is_made_small_shows_and_saves_the_violation(
 def test_a_violation_that_cannot_be_saved_is_shown_all_the_same(
     polyarch: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def full(file: Path, content: bytes) -> None:
+    def full(*_: object) -> None:
         raise OSError(28, "No space left on device")
 
     monkeypatch.setattr("polyarch.checking.loop.examples.write_file", full)

@@ -64,7 +64,7 @@ def test_force_replaces_only_what_an_export_has_written(export):
     export()
     export(force=True)
     Path("plan.yaml").write_text("mine")
-    with pytest.raises(pa.BadUse, match="was not written by polyarch export"):
+    with pytest.raises(pa.BadUse, match="not an export that Polyarch wrote"):
         export(output=".", force=True)
     assert Path("plan.yaml").read_text() == "mine"
     assert not Path("balancer.sh").exists()

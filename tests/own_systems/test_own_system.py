@@ -253,7 +253,7 @@ def test_a_plain_tcp_server_is_examined_and_an_unused_part_is_not_called_fine(sh
         ({"fault_kinds": "fire"}, "choose from crash, pause"),
         ({"time_limit": "soon"}, "takes a duration"),
         ({"fix": True, "duration": 1}, "fix needs your own system"),
-        ({"save_fix": __file__}, "exists: name a new file"),
+        ({"save_fix": __file__}, "it already exists"),
         ({"baseline": __file__}, "is not a Diagnosis"),
     ],
 )

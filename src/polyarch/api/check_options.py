@@ -12,6 +12,7 @@ from typing import Any
 from polyarch.core.durations import parse_duration
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.interrupts import naming_the_schedule
+from polyarch.experiment.results import outputs
 from polyarch.experiment.settings.options import integer
 from polyarch.experiment.settings.paths import check_file, check_folder
 from polyarch.runtimes.hints import say
@@ -34,8 +35,8 @@ class SearchOptions:
     def __post_init__(self) -> None:
         integer("seeds", self.seeds)
         check_folder("--folder", self.folder)
-        check_file("--record", self.record)
-        check_file("--junit", self.junit)
+        check_file("--record", self.record, outputs.RECORDING)
+        check_file("--junit", self.junit, outputs.JUNIT)
         if str(self.junit) == "-":
             raise BadUse("--junit takes a file, not -")
 

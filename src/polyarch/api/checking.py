@@ -22,6 +22,7 @@ from polyarch.core.suggestions import suggested
 from polyarch.core.system import Architecture
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.interrupts import Interrupted
+from polyarch.experiment.results import outputs
 from polyarch.experiment.results.base import shown
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.settings import resolve
@@ -110,7 +111,7 @@ def _write_junit(found: CheckRecord | StoreCheck | SystemCheck, file: str | Path
         from polyarch.report.junit import of_check
 
         with writing("--junit", found):
-            write_file(file, of_check(shown(found)))
+            write_file(file, of_check(shown(found)), outputs.JUNIT)
 
 
 def _simulate(
@@ -221,7 +222,7 @@ def replay(
         for name in others:
             if name != "record" and name.rstrip("_").replace("_", "-") in RESERVED:
                 raise BadUse(resolve.not_for_replay(name))
-        check_file("--record", record)
+        check_file("--record", record, outputs.RECORDING)
         example = examples.with_parameters(example, parameters)
         made = examples.remake(example, files)
     named = examples.paths_of(made) if files else ()

@@ -5,10 +5,11 @@ from __future__ import annotations
 import dataclasses
 import functools
 from collections.abc import Callable
-from pathlib import Path
 from typing import Any
 
 from polyarch.experiment.errors import BadUse
+from polyarch.experiment.results.outputs import PROFILE, RECORD
+from polyarch.experiment.settings.paths import check_distinct, check_file, check_report
 
 _FAULT = {"fault": "faults"}
 SPELLINGS = {
@@ -42,6 +43,7 @@ def with_command_options(verb: Callable[..., Any]) -> Callable[..., Any]:
                 keywords[keyword] = keywords.pop(option)
         if name == "run" and keywords.pop("serve", False):
             return _serve(*arguments, **keywords)
+        check_distinct(arguments, keywords)
         outputs = {option: keywords.pop(option) for option in OUTPUTS.get(name, ()) if option in keywords}
         if not outputs:
             return verb(*arguments, **keywords)
@@ -53,16 +55,9 @@ def with_command_options(verb: Callable[..., Any]) -> Callable[..., Any]:
 def _with_outputs(
     work: Callable[[], Any], json: Any = None, output: Any = None, report: Any = None, full: bool = False
 ) -> Any:
-    from polyarch.experiment.settings.checks import one_line
-    from polyarch.experiment.settings.options import profile
-    from polyarch.experiment.settings.paths import check_file, check_folder
-
-    with one_line():
-        check_file("--json", json)
-        check_folder("--report", report)
-        check_file("--output", output)
-        if output is not None and Path(output).exists():
-            profile(output)  # replace an existing file only if it is a profile
+    check_file("--json", json, RECORD)
+    check_report(report)
+    check_file("--output", output, PROFILE)
     record = work()
     if file := json or output:
         record.save(file)

@@ -29,7 +29,7 @@ from polyarch.core.system import Architecture
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.probes.saturation import Effort
 from polyarch.experiment.recording.format import command_line
-from polyarch.experiment.results import targets
+from polyarch.experiment.results import outputs, targets
 from polyarch.experiment.results.run import Comparison
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions, integer
@@ -199,7 +199,7 @@ def compare(
             raise BadUse("--figure requires --vary")
         if vary is not None and record is not None:
             raise BadUse("--record cannot be combined with --vary")
-        check_file("--record", record)
+        check_file("--record", record, outputs.RECORDING)
         if vary is None:
             questions, pace = asked.questions()
             for question in questions[1:] if gaps is not None else ():

@@ -7,7 +7,6 @@ import contextlib
 import dataclasses
 import os
 import shlex
-import shutil
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple, cast
@@ -25,8 +24,8 @@ from polyarch.diagnosis.lab.journeys.safety import SEND_AGAIN, why_kept_back
 from polyarch.diagnosis.lab.load.first_aid import MIGRATE
 from polyarch.diagnosis.lab.load.from_a_journey import Rehearsed, rehearse, with_unique
 from polyarch.diagnosis.lab.load.users import Scripted
-from polyarch.experiment.errors import BadUse
-from polyarch.experiment.results.files import write_file
+from polyarch.experiment.results import outputs
+from polyarch.experiment.results.files import refuse_foreign, write_file
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.trial.trial import Trial
@@ -289,8 +288,7 @@ class _Drafter:
         front = self.question.architecture.values["front"]
         if front and "front" not in read_settings(drafted.system, os.environ):
             text += f"\n{dumped({'front': front})}"
-        if drafted.file.exists():
-            raise BadUse(f"{drafted.file} was created meanwhile, and is not replaced")
+        refuse_foreign(drafted.file, outputs.NEW)  # it may have been created meanwhile
         wanted = [
             name for name in SECRET.findall(text) if name in steps.secrets and name not in steps.variables
         ]
@@ -300,10 +298,13 @@ class _Drafter:
             if needed := [name for name in secrets if not made_up_value(name)]:
                 note += f". On other machines, set {', '.join(needed)}"
             drafted.notes.append(note)
-        write_file(drafted.file, text + comment)
+        write_file(drafted.file, text + comment, outputs.NEW)
         drafted.is_written = True
         if f"@{steps.uploads.name}/" in text:
-            shutil.copytree(steps.uploads, folder := drafted.file.with_name(steps.uploads.name))
+            folder = drafted.file.with_name(steps.uploads.name)
+            for upload in steps.uploads.iterdir():
+                private = upload.name in steps.private_uploads
+                write_file(folder / upload.name, upload.read_bytes(), outputs.NEW, private=private)
             drafted.notes.append(f"The uploaded files are in {folder}")
             if steps.private_uploads:
                 drafted.notes.append(f"Git ignores those with secrets: {', '.join(steps.private_uploads)}")

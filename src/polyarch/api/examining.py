@@ -6,7 +6,7 @@ import dataclasses
 import functools
 import os
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import cast
 
@@ -31,8 +31,9 @@ from polyarch.diagnosis.oracle.aims import RACE, parse_call
 from polyarch.diagnosis.oracle.ways import USUAL, WAYS
 from polyarch.diagnosis.outages.diagnose import Scope, SessionError, diagnose
 from polyarch.experiment.errors import BadUse
+from polyarch.experiment.results import outputs
 from polyarch.experiment.results.base import shown
-from polyarch.experiment.results.files import write_file
+from polyarch.experiment.results.files import refuse_foreign, write_file
 from polyarch.experiment.results.targets import Target
 from polyarch.experiment.settings.paths import check_file
 from polyarch.experiment.trial.spec import Question
@@ -65,17 +66,15 @@ class Examination(DiagnosisOptions):
         self._scope(question)
         if self.fail_on not in (None, "error", "warning"):
             raise BadUse(f"--fail-on takes error or warning, not {self.fail_on!r}")
-        for option, file in (
-            ("--junit", self.junit),
-            ("--summary", self.summary),
-            ("--sarif", self.sarif),
-            ("--save-fix", self.save_fix),
+        for option, file, output in (
+            ("--junit", self.junit, outputs.JUNIT),
+            ("--summary", self.summary, outputs.SUMMARY),
+            ("--sarif", self.sarif, outputs.SARIF),
+            ("--save-fix", self.save_fix, outputs.NEW),
         ):
-            check_file(option, file)
+            check_file(option, file, output)
             if str(file) == "-":
                 raise BadUse(f"{option} takes a file, not -")
-        if self.save_fix and Path(self.save_fix).exists():
-            raise BadUse(f"--save-fix: {self.save_fix} exists: name a new file")
         if self.traffic and (cast("Requests", question.job).ask or question.rate):
             raise BadUse("--traffic brings its own requests: give neither --ask nor --rate with it")
 
@@ -180,14 +179,12 @@ class Examination(DiagnosisOptions):
             found = gated(found, ignored, scope.baseline)
             found = diagnosed(held_against(targets, found, is_named=is_named))
             if self.junit:
-                write_file(self.junit, junit_xml(shown(found)))
+                write_file(self.junit, junit_xml(shown(found)), outputs.JUNIT)
             if self.sarif:
                 project = Path(cast("OwnSystem", question.architecture).description.root)
-                write_file(self.sarif, sarif_json(shown(found), project))
+                write_file(self.sarif, sarif_json(shown(found), project), outputs.SARIF)
             if self.summary:
-                Path(self.summary).parent.mkdir(parents=True, exist_ok=True)
-                with Path(self.summary).open("a", encoding="utf-8") as file:
-                    file.write(markdown(shown(found)))
+                write_file(self.summary, markdown(shown(found)), outputs.SUMMARY)
             return found
 
         return in_words(measure, completed)
@@ -214,7 +211,7 @@ class Examination(DiagnosisOptions):
         )
         with scratch_folder() as folder:
             for file, content in files_at(override := Path(folder, "fix.yaml"))[0].items():
-                file.write_text(content)
+                write_file(file, content, outputs.INTERNAL)
             logs = str(Path(system.logs, "fix")) if system.logs else ""
             fixed = system.with_values(overrides=f"{system.overrides}\n{override}".strip(), logs=logs)
             again = dataclasses.replace(question, architecture=fixed, job=Requests(**question.job.values))
@@ -239,13 +236,22 @@ class Examination(DiagnosisOptions):
                 found = msgspec.structs.replace(found, interrupted=True)
         if not fix.obstacle:
             findings = with_results(findings, remedied, fix.after)
-            if self.save_fix and (taken := next((file for file in files if file.exists()), None)):
-                say(f"--save-fix: {taken} exists, so nothing is saved")
-            elif self.save_fix:
-                for file, content in files.items():
-                    write_file(file, content)
-                fix = msgspec.structs.replace(fix, file=str(self.save_fix))
+            if self.save_fix:
+                fix = _saved_fix(fix, files, self.save_fix)
         return msgspec.structs.replace(found, findings=findings, fix=fix)
+
+
+def _saved_fix(fix: Fix, files: Mapping[Path, str], override: str | Path) -> Fix:
+    """Save all its files or none.  The names of those beside the override were not known in advance."""
+    try:
+        for file in files:
+            refuse_foreign(file, outputs.NEW)
+    except FileExistsError as error:
+        say(f"--save-fix: {error.filename} exists, so nothing is saved")
+        return fix
+    for file, content in files.items():
+        write_file(file, content, outputs.NEW)
+    return msgspec.structs.replace(fix, file=str(override))
 
 
 def _obstacle(before: Diagnosis, after: Diagnosis, only: Sequence[tuple[str, str]]) -> str:
@@ -289,7 +295,7 @@ def files_of_a_draft(system: Path, output: Path | None) -> tuple[Path, Path]:
     """The file of a system that may be given by its folder, and the new file for its settings."""
     system = Path(system_in(system))
     file = output or system.with_name(FILE)
-    check_file("--output", file)
-    if file.exists():
+    if output is None and file.exists():
         raise BadUse(f"{file} exists: name another file with --output")
+    check_file("--output", file, outputs.NEW)
     return system, file

@@ -36,7 +36,7 @@ def export(
 ) -> Exported:
     """Export an architecture as deployment files for Docker Compose or Kubernetes.
 
-    ``output``: the folder (default: its name and ``to``); ``force`` replaces files in it.  Resource requests
+    ``output``: the folder (default: its name and ``to``); ``force`` replaces an export.  Resource requests
     are taken from ``measured``, the record of a live run or comparison; without one, the architecture runs
     here for 3 s.  The number of processes that may be down follows from killing one of each role, in that
     record or in a simulation.  A described application needs no run: each role reserves its machine's size.

@@ -32,8 +32,11 @@ def with_errors_in_junit(verb: Callable[P, T]) -> Callable[P, T]:
 
 
 def _write(file: str | Path, title: str, error: Exception) -> None:
+    from polyarch.experiment.results import outputs
     from polyarch.experiment.results.files import write_file
     from polyarch.report.junit import suite_xml, whole_run
 
     said = redacted(error.line if isinstance(error, BadUse) else str(error) or type(error).__name__)
-    write_file(file, suite_xml(title, [whole_run(title, 2, " ".join(said.split()), said)], 0.0))
+    write_file(
+        file, suite_xml(title, [whole_run(title, 2, " ".join(said.split()), said)], 0.0), outputs.JUNIT
+    )

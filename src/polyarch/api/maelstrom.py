@@ -41,6 +41,7 @@ from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.recording.format import Recording, command_line
+from polyarch.experiment.results import outputs
 from polyarch.experiment.results.run import RunRecord
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.fault_kinds import fault_kinds, words_of
@@ -98,7 +99,7 @@ def check(
         if type(shrink) is not int or shrink < 0:
             raise BadUse(f"--shrink takes a number of runs, not {shrink!r}")
         check_folder("--folder", folder)
-        check_file("--junit", junit)
+        check_file("--junit", junit, outputs.JUNIT)
         if str(junit) == "-":
             raise BadUse("--junit takes a file, not -")
         kinds, real_time = fault_kinds(random, schedules.FAULTS), _real_time(on)
@@ -147,14 +148,14 @@ def replay(
 
     ``record``: a file for every message of this run, whether it fails or not."""
     with one_line():
+        real_time = _real_time(on)
+        _check_record(record, real_time)
         check_readable(file)
         example = checking.load(Path(file))
         saved = example.schedule
         if saved.architecture.loaded(Foreign) is None or example.job not in WORKLOADS:
             raise BadUse(f"{file} is not a program's schedule; remove -- and the command after it")
         values = {**WORKLOADS[example.job].formerly, **saved.architecture.values, **saved.job.values}
-        real_time = _real_time(on)
-        _check_record(record, real_time)
         _faults((), real_time, [fault.kind for fault in saved.faults])
         values.pop("digest", None)
         made = _made(command, example.job, values.pop("nodes", 5), values, real_time, saved.latency)
@@ -166,7 +167,7 @@ def replay(
 
 
 def _check_record(record: str | Path | None, real_time: str) -> None:
-    check_file("--record", record)
+    check_file("--record", record, outputs.RECORDING)
     if record and real_time:
         raise BadUse(f"--record needs virtual time ({real_time}); use --report")
 
@@ -191,6 +192,7 @@ def run(
 ) -> RunRecord:
     """Run a program under a workload's load, and measure it.  ``options``: also those of ``polyarch.run``."""
     with one_line():
+        check_file("--record", options.get("record"), outputs.RECORDING)
         real_time = _real_time(on)
         own = {name: options.pop(name) for name in list(options) if name.replace("-", "_") not in _OF_RUN}
         given = {"nodes": nodes, "on": "local" if on == "local" else None, "latency": latency, **own}

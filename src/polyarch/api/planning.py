@@ -39,6 +39,7 @@ from polyarch.diagnosis.lab.journey_lab import Source
 from polyarch.diagnosis.lab.runner.stopped import reason_and_cure
 from polyarch.diagnosis.oracle.passages import WINDOW
 from polyarch.experiment.errors import BadUse
+from polyarch.experiment.results import outputs
 from polyarch.experiment.results.choice import Choice
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.settings import resolve
@@ -296,7 +297,8 @@ def _describe(
     alone = {name: measured.in_one_process(name, mix) for name in measured.on_one_core}
     modules = {name: {"cores": round(seconds[name] / held, 2)} for name, held in alone.items() if held}
     keys = {lock.data: lock.rows for cost in measured.costs.values() if (lock := cost.lock) and lock.rows}
-    write_file(file, draft(description.name, requests, notes, wanted_rate=rate, modules=modules, keys=keys))
+    text = draft(description.name, requests, notes, wanted_rate=rate, modules=modules, keys=keys)
+    write_file(file, text, outputs.NEW)
     return file, doubts, Effort(sum(seconds.values()), alone)
 
 

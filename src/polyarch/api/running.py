@@ -18,7 +18,7 @@ from polyarch.core.job import Job
 from polyarch.core.system import Architecture
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.recording.format import command_line
-from polyarch.experiment.results import targets
+from polyarch.experiment.results import outputs, targets
 from polyarch.experiment.results.profile import Profile
 from polyarch.experiment.results.run import RunRecord
 from polyarch.experiment.results.traced import Traced
@@ -122,7 +122,7 @@ def run(
             workers=workers, sarif=sarif, fail_on=fail_on,
         )  # fmt: skip
         question = resolve.question(architecture, job, conditions, parameters)
-        check_file("--record", record)
+        check_file("--record", record, outputs.RECORDING)
         own = resolve.is_own(question.architecture) and question.runtime != "sim"
         if quick and not own:
             raise BadUse("--quick requires your own system (a Compose file or a Procfile)")

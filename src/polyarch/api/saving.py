@@ -19,6 +19,7 @@ from polyarch.diagnosis.findings.damage import BYPASSED
 from polyarch.diagnosis.findings.record import Diagnosis, Finding
 from polyarch.diagnosis.findings.request_names import count_kinds
 from polyarch.diagnosis.findings.saved import OPTIONS, SavedFinding, file_name
+from polyarch.experiment.results import outputs
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.stored import FINDING, cached_finding
 from polyarch.experiment.trial.spec import Question
@@ -95,7 +96,7 @@ class _Saver:
         first = self.written.get(file)
         if first is None or BYPASSED in {*saved.damage} - {*first.damage}:
             self.written[file] = saved
-            write_file(file, _encoded(saved))
+            write_file(file, _encoded(saved), outputs.INTERNAL)
 
     def _format(self) -> str:
         """An older release would send a message as HTTP.  It can read any other finding."""
@@ -163,7 +164,7 @@ def in_a_script(command: str) -> str:
     text = "\n".join(lines)
     file = cached_finding(hashlib.sha256(text.encode()).hexdigest()[:12]).with_suffix(".sh")
     file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    write_file(file, text)
+    write_file(file, text, outputs.INTERNAL)
     if len(plain := shlex.join(["sh", str(file)])) <= _LINE:
         return plain
     cache = '"$XDG_CACHE_HOME"' if os.environ.get("XDG_CACHE_HOME") else "~/.cache"

@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import sys
 from collections.abc import Mapping
-from pathlib import Path
 from typing import Any
 
 from polyarch.api.background import performed
@@ -14,6 +13,8 @@ from polyarch.api.sandbox import project_file
 from polyarch.core import Component, Dns, Framed, Http, System
 from polyarch.core.node import config_of
 from polyarch.experiment.errors import BadUse
+from polyarch.experiment.results import outputs
+from polyarch.experiment.results.files import write_file
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.trial.spec import Question
@@ -73,7 +74,7 @@ def _serve(question: Question, port: int, duration: float | None, json: str | No
             for other in others:
                 sys.stdout.write(f"{other} is at {_address(session, system, other)}\n")
             for name, content in files.items():
-                Path(name).write_bytes(content)
+                write_file(name, content, outputs.TORRENT if name.endswith(".torrent") else outputs.NEW)
                 sys.stdout.write(f"{name} was written; open it with any client\n")
             sys.stdout.write("press Ctrl-C to stop\n" if duration is None else f"for {duration:g} s\n")
             sys.stdout.flush()

@@ -26,6 +26,7 @@ from polyarch.diagnosis.lab.load.first_aid import error_since, logs_of
 from polyarch.diagnosis.lab.subject import Subject
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.interrupts import Interrupted
+from polyarch.experiment.results import outputs
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.trial.spec import Question
 from polyarch.own_systems.invariants import port_variable
@@ -254,8 +255,8 @@ class Showing:
         wanted = {*SECRET.findall(repr(steps))} - {*writer.variables}
         if secrets := {name: value for name, value in writer.secrets.items() if name in wanted}:
             store(secrets, self.project)
-        write_file(folder / self.file, merged(COMPOSE.text(old) if old.is_file() else "", {"journey": steps}))
-        (folder / self.file).chmod(0o600)
+        text = merged(COMPOSE.text(old) if old.is_file() else "", {"journey": steps})
+        write_file(folder / self.file, text, outputs.INTERNAL, private=True)
         self.steps = steps
         return steps
 

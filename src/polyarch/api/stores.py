@@ -10,6 +10,7 @@ from polyarch.api.background import Progress, performed, reporting
 from polyarch.api.check_options import SearchOptions, say_unrecorded, writing
 from polyarch.core.suggestions import shell_line, suggested
 from polyarch.experiment.errors import BadUse
+from polyarch.experiment.results import outputs
 from polyarch.experiment.results.base import shown
 from polyarch.experiment.results.stored import FINDING, STORE_CHECK, SYSTEM_CHECK, is_name_of_a_finding
 from polyarch.experiment.settings import resolve
@@ -156,7 +157,7 @@ def replay_store(
     from polyarch.checking.stores.saved import format_of, load_round
     from polyarch.checking.stores.search import Search
 
-    check_file("--record", record := options.pop("record", None))
+    check_file("--record", record := options.pop("record", None), outputs.RECORDING)
     if str(format_of(file)).startswith(SYSTEM_CHECK.name):
         return _recorded(_replay_schedule(Path(file), own, options, progress), record)
     with one_line():

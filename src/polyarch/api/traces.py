@@ -6,6 +6,7 @@ import contextlib
 from collections.abc import Mapping
 from pathlib import Path
 
+from polyarch.experiment.results import outputs
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.traced import Traced
 from polyarch.experiment.settings.resolve import architecture, one_line
@@ -41,5 +42,5 @@ def describe_traces(paths: list[Path], file: str | Path | None, others: Mapping[
             raise ValueError("traces give a description, not a profile: add --describe app.yaml")
         check_describable(file, is_own=True)
         record, text = drafted(paths, Path(file))
-    write_file(file, text)
+    write_file(file, text, outputs.NEW)
     return record

@@ -40,6 +40,7 @@ from polyarch.evidence.tables import answer_grid
 from polyarch.evidence.topics import topics
 from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
+from polyarch.experiment.results import outputs
 from polyarch.experiment.results.base import save
 from polyarch.experiment.results.run import Comparison, worst
 from polyarch.experiment.settings.paths import check_file
@@ -127,7 +128,7 @@ def answer_(
         subject = Subject(question_of(kind), answers_of(kind, called))
     if parameters:
         raise BadUse(f"unknown option --{next(iter(parameters))}; add it to a command that the answer prints")
-    check_file("--json", json)
+    check_file("--json", json, outputs.RECORD)
     if stored and not text:
         raise BadUse(f"{architecture} has no stored answer; omit --stored to measure one")
     quiet = json == "-"

@@ -16,8 +16,9 @@ from polyarch.core.suggestions import shell_line
 from polyarch.evidence.claims import CLAIMS
 from polyarch.evidence.measure import ClaimRecord, ClaimsRecord, judged
 from polyarch.experiment.errors import BadUse
+from polyarch.experiment.results import outputs
 from polyarch.experiment.results.base import save, write_text
-from polyarch.experiment.settings.paths import check_file
+from polyarch.experiment.settings.paths import check_distinct, check_file
 from polyarch.report.figures import counted, several
 
 
@@ -42,8 +43,9 @@ def claims_(
     for number in numbers:
         if number not in CLAIMS:
             raise BadUse(f"unknown claim {number}; choose from 1 to {len(CLAIMS)}")
-    for name, file in ("--json", json), ("--page", page):
-        check_file(name, file)
+    check_distinct((), {"json": json, "page": page})
+    check_file("--json", json, outputs.RECORD)
+    check_file("--page", page, outputs.CLAIMS)
     chosen = list(dict.fromkeys(numbers)) or list(CLAIMS)
     found, interrupted, quiet, out = [], False, "-" in (json, page), output.console()
     try:
@@ -62,7 +64,7 @@ def claims_(
         save(record, json)
     if page and not interrupted:
         command = shell_line("claims", *numbers, options={"seed": seed or None, "page": page})
-        write_text(page, _page(record, command))
+        write_text(page, _page(record, command), outputs.CLAIMS)
     if interrupted:
         sys.stderr.write("Finished measurements are stored: run the same command to continue.\n")
         return 130

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import os
 import re
 import shutil
 import textwrap
@@ -12,6 +13,8 @@ from typing import NamedTuple
 from polyarch.cli.bundled import bundled
 from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
+from polyarch.experiment.results import outputs
+from polyarch.experiment.results.files import write_file
 
 
 class Example(NamedTuple):
@@ -54,10 +57,9 @@ def new_example(name: str | None) -> int:
         raise BadUse(f"unknown example {name!r}; {hint}")
     example = known[name]
     target = Path(example.path.name)
-    try:
-        _copy(example.path, target)
-    except FileExistsError:
-        raise BadUse(f"{target} already exists, and was not changed") from None
+    if os.path.lexists(target):
+        raise BadUse(f"{target} already exists, and was not changed")
+    _copy(example.path, target)
     print(f"Wrote {target}{'/' * target.is_dir()}. Try")
     print("\n".join(f"    {command}" for command in example.commands))
     return 0
@@ -65,17 +67,14 @@ def new_example(name: str | None) -> int:
 
 def _copy(source: Path, target: Path) -> None:
     """Copy everything or nothing.  Permissions are not copied, since an installation may be read-only."""
-    if source.is_dir():
-        target.mkdir()
-    else:
-        target.open("x").close()
+    if not source.is_dir():
+        write_file(target, source.read_bytes(), outputs.NEW)
+        return
+    target.mkdir()
     try:
-        if source.is_dir():
-            for child in source.iterdir():
-                if child.name != "__pycache__":
-                    _copy(child, target / child.name)
-        else:
-            shutil.copyfile(source, target)
+        for child in source.iterdir():
+            if child.name != "__pycache__":
+                _copy(child, target / child.name)
     except BaseException:
-        shutil.rmtree(target) if target.is_dir() else target.unlink()
+        shutil.rmtree(target)
         raise

@@ -17,6 +17,7 @@ from polyarch.evidence.laws.engine import Law, LawRecord, LawsRecord, check, sel
 from polyarch.evidence.laws.measured import Measured, code_behind
 from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
+from polyarch.experiment.results import outputs
 from polyarch.experiment.results.base import save
 from polyarch.experiment.settings.options import workers as checked
 from polyarch.experiment.settings.paths import check_file
@@ -50,7 +51,7 @@ def laws_(
     """
     chosen = select(ids)
     given = _given(chosen, parameters)
-    check_file("--json", json)
+    check_file("--json", json, outputs.RECORD)
     if not 0 <= seed < 2**62:
         raise BadUse(f"--seed takes an integer from 0 to 2^62 - 1, not {seed}")
     if list_:

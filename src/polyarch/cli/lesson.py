@@ -6,9 +6,11 @@ import ast
 import contextlib
 import html
 import io
+import os
 import re
 import shlex
 import sys
+import tempfile
 from collections.abc import Mapping, Sequence
 from importlib.resources import files
 from pathlib import Path
@@ -29,6 +31,8 @@ from polyarch.cli.view import show_page
 from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.recording.format import load_recording
+from polyarch.experiment.results import outputs
+from polyarch.experiment.results.files import refuse_foreign, write_file
 from polyarch.report.view.page import write_recording
 
 COURSE = Path(str(files("polyarch"))) / "catalogue" / "course"
@@ -112,7 +116,11 @@ def lesson_(
     if number not in known:
         raise BadUse(f"unknown lesson {number}; choose from 1 to {len(known)}")
     lesson = known[number]
+    if browser or lesson.opens_picture:
+        for earlier in Path().glob(f"lesson-{number}-run-*.html"):
+            refuse_foreign(earlier, outputs.PAGE)
     if browser:
+        refuse_foreign(Path(f"lesson-{number}.html"), outputs.LESSON)
         show_page(_write_page(number, lesson))
         return 0
     out.print(f"[bold cyan]Lesson {number}[/]  [bold]{escape(lesson.title)}[/]\n")
@@ -189,8 +197,7 @@ def _write_page(number: int, lesson: Lesson) -> Path:
         measured=_compared("", found[1]) if found else "",
         rest=rest,
     )
-    page = Path(f"lesson-{number}.html")
-    page.write_text(text, encoding="utf-8")
+    write_file(page := Path(f"lesson-{number}.html"), text, outputs.LESSON)
     return page
 
 
@@ -235,13 +242,13 @@ def _figure(text: str) -> float:
 
 def _ran(command: str, text: io.StringIO, page: Path | None = None) -> str:
     """Run a command that prints to ``text``; return its output.  ``page``: where to write its recording."""
-    record = [] if page is None else ["--record", str(page.with_suffix(".json"))]
     words = [str(COURSE / word) if word.endswith(".py") else word for word in shlex.split(command)]
-    with contextlib.redirect_stdout(text):
-        performed([*routed(words), *record])
-    if page is not None:
-        write_recording(load_recording(page.with_suffix(".json")), page)
-        page.with_suffix(".json").unlink()
+    with tempfile.TemporaryDirectory() as folder:
+        recording = Path(folder, "recording.json")
+        with contextlib.redirect_stdout(text):
+            performed([*routed(words), *(["--record", str(recording)] if page else [])])
+        if page is not None:
+            write_recording(load_recording(recording), page)
     return re.sub(r"\x1b\[[\d;]*m", "", text.getvalue())
 
 
@@ -289,11 +296,9 @@ def new_(
         raise BadUse(f"unknown exercise {name!r}; {hint}")
     text = known[name].read_text(encoding="utf-8")
     target = Path(known[name].name)
-    try:
-        with target.open("x", encoding="utf-8") as file:
-            file.write(unsolved(text) if target.suffix == ".py" else text)
-    except FileExistsError:
-        raise BadUse(f"{target} already exists, and was not changed") from None
+    if os.path.lexists(target):
+        raise BadUse(f"{target} already exists, and was not changed")
+    write_file(target, unsolved(text) if target.suffix == ".py" else text, outputs.NEW)
     number, lesson = next((at, one) for at, one in lessons().items() if one.exercise == name)
     print(f"Wrote {target}. Fill in what is missing (see lesson {number}), then run")
     print("\n".join(f"    polyarch {judge}" for judge in lesson.judges))

@@ -33,6 +33,7 @@ from polyarch.experiment import catalogue
 from polyarch.experiment.catalogue import UnknownName
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.interrupts import never_lost
+from polyarch.experiment.results import outputs
 from polyarch.experiment.results.base import write_text
 from polyarch.experiment.settings.paths import check_file
 from polyarch.experiment.settings.reserved import RESERVED, options_of, reserve
@@ -85,8 +86,8 @@ def show(
 
         built(kind(), kind.name)
     if svg is not None:
-        check_file("--svg", svg)
-        write_text(svg, wiring.svg(kind().system(), f"{kind.name}: how it is wired"))
+        check_file("--svg", svg, outputs.DIAGRAM)
+        write_text(svg, wiring.svg(kind().system(), f"{kind.name}: how it is wired"), outputs.DIAGRAM)
     elif mermaid:
         sys.stdout.write(wiring.mermaid(kind().system()) + "\n")
     elif json:

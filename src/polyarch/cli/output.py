@@ -25,9 +25,10 @@ from polyarch.core.messages import schema_of
 from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.interrupts import Interrupted, naming_the_schedule
-from polyarch.experiment.results.base import parts, save, shown, write
+from polyarch.experiment.results import outputs
+from polyarch.experiment.results.base import parts, save, shown, write_report
 from polyarch.experiment.results.console import SafeConsole
-from polyarch.experiment.settings.paths import check_file, check_folder
+from polyarch.experiment.settings.paths import check_distinct, check_file, check_report
 from polyarch.runtimes.hints import TICKS, say
 
 
@@ -56,10 +57,12 @@ def answer(
     json: str | None = None,
     report: str | None = None,
     full: bool = False,
+    saved_as: outputs.Output = outputs.RECORD,
 ) -> int:
     """Call a function of the Python API, print and save its record, and return the exit code."""
-    check_file("--json", json)
-    check_folder("--report", report)
+    check_distinct(given, {**options, **parameters, "json": json, "report": report})
+    check_file("--json", json, saved_as)
+    check_report(report)
     known = inspect.signature(ask).parameters
     for name in parameters:
         if name.replace("-", "_") in known:  # a keyword argument in Python, but not an option
@@ -102,7 +105,7 @@ def answer(
         except Interrupted as interrupt:
             record = interrupt.record
     with naming_the_schedule(record):  # telling it performs it again, which takes time
-        page = write(shown(record), Path(report)) if report is not None else None
+        page = write_report(record, Path(report)) if report is not None else None
         try:
             if not quiet:
                 if page is not None:

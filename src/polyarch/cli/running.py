@@ -15,8 +15,9 @@ from polyarch.cli import options
 from polyarch.cli.output import answer
 from polyarch.cli.view import show_address
 from polyarch.experiment.errors import BadUse
+from polyarch.experiment.results import outputs
 from polyarch.experiment.settings import resolve
-from polyarch.experiment.settings.options import profile as read_profile
+from polyarch.experiment.settings.paths import check_file
 from polyarch.runtimes.faults.kinds import OF_PROGRAMS, USUAL_FOR_APPLICATIONS
 
 
@@ -213,10 +214,17 @@ def calibrate_(
         names = f"{chosen.kind.name}-{resolve.job_of(chosen.kind, job).kind.name}"
         called = Path(chosen.name).stem if "file" in chosen.settings else names
     file = output or Path(f"{called}.profile.json")
-    if file.exists():
-        read_profile(file)  # replace an existing file only if it is a profile
+    check_file("--output", file, outputs.PROFILE)
     given = {"on": on, "seed": seed, "busy": busy, "describe": describe}
-    return answer(api.calibrate, architecture, job, options=given, parameters=parameters, json=str(file))
+    return answer(
+        api.calibrate,
+        architecture,
+        job,
+        options=given,
+        parameters=parameters,
+        json=str(file),
+        saved_as=outputs.PROFILE,
+    )
 
 
 def export_(
@@ -238,7 +246,10 @@ def export_(
             "[default: it runs for 3 s]",
         ),
     ] = None,
-    force: Annotated[bool, Option(help="Overwrite existing files.", negative=())] = False,
+    force: Annotated[
+        bool,
+        Option(help="Write into a folder that is not empty, and replace an earlier export.", negative=()),
+    ] = False,
     on: Annotated[
         Literal["local", "docker"] | None,
         Option(help="Your own system: where it is measured.  [default: in its containers, if it can be]"),

@@ -14,6 +14,7 @@ from polyarch.cli.stored_answers import MEASURED_NOW, is_stored, print_stored, p
 from polyarch.evidence.machines.topic import Found, Topic, Value
 from polyarch.evidence.topics import topics
 from polyarch.experiment.errors import BadUse
+from polyarch.experiment.results import outputs
 from polyarch.experiment.results.base import ResultRecord, save
 from polyarch.experiment.results.environment import Environment, environment
 from polyarch.experiment.settings.paths import check_file
@@ -45,7 +46,7 @@ def answer_topic(name: str, parameters: Mapping[str, Any], json: str | None) -> 
         known = ", --".join(p.option for p in kind.parameters.values())
         raise BadUse(f"unknown option --{unknown[0].replace('_', '-')}; {name} has --{known}")
     topic: Topic = make(kind, values)
-    check_file("--json", json)
+    check_file("--json", json, outputs.RECORD)
     quiet, out = json == "-", output.console()
     found: list[Found] = []
     title, stored = f"[bold cyan]{name}[/]  {escape(question_of(kind))}\n", stored_topic(name) * (not values)

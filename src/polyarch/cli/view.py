@@ -15,12 +15,13 @@ from cyclopts import Parameter as Option
 
 from polyarch.core.redaction import without_secrets
 from polyarch.experiment.recording.format import load_recording
+from polyarch.experiment.results import outputs
 from polyarch.experiment.results.files import write_file
-from polyarch.experiment.settings.paths import check_readable
+from polyarch.experiment.settings.paths import check_distinct, check_file, check_readable
 from polyarch.report.view.page import write_recording
 from polyarch.report.view.spans import otel, perfetto
 
-_EXPORTS = {"perfetto": perfetto, "otel": otel}
+_EXPORTS = {"perfetto": (perfetto, outputs.PERFETTO), "otel": (otel, outputs.OTEL)}
 
 
 def view_(
@@ -41,17 +42,23 @@ def view_(
     Writes a self-contained HTML file, which can be kept or sent, and opens it.
     """
     check_readable(file)
+    check_distinct([file], {"output": output})
     recording = load_recording(file)
     stem = file.name.removesuffix(".gz").removesuffix(".json")
     if export is None:
-        page = write_recording(recording, output or file.with_name(f"{stem}.html"))
-        show_page(page, browser=browser)
+        page = output or file.with_name(f"{stem}.html")
+        check_file("--output", page, outputs.PAGE)
+        show_page(write_recording(recording, page), browser=browser)
         return 0
-    for number, run in enumerate(without_secrets(recording.runs)):
+    convert, format = _EXPORTS[export]
+    targets = []
+    for number, run in enumerate(recording.runs):
         called = run.architecture.replace("/", "-")
         name = f"{stem}-{called}" if len(recording.runs) > 1 else stem
-        target = output if output is not None and not number else file.with_name(f"{name}.{export}.json")
-        write_file(target, msgspec.json.encode(_EXPORTS[export](run)))
+        targets.append(output if output and not number else file.with_name(f"{name}.{export}.json"))
+        check_file("--output", targets[-1], format)
+    for target, run in zip(targets, without_secrets(recording.runs), strict=True):
+        write_file(target, msgspec.json.encode(convert(run)), format)
         print(target)
     return 0
 

@@ -15,6 +15,8 @@ from polyarch.core.printable import printable
 
 _KEPT = 20
 """Number of runs whose logs stay in the cache."""
+_MARK = ".polyarch-logs"
+"""Lies in a chosen folder whose logs are Polyarch's."""
 _REPEATS = 5
 _DAY = 86_400.0
 _COMPLAINT = re.compile(r"\b(\w*Error|\w*Exception|ERROR|FATAL|panic|fatal|error)\b( \[\w+\])?:")
@@ -34,8 +36,7 @@ _GIVEN_UP = re.compile(
 def log_folder(project: str, chosen: str = "") -> Path:
     """Create the folder for a run's logs: the chosen one, or a new one in the user's cache."""
     if chosen:
-        Path(chosen).mkdir(parents=True, exist_ok=True)
-        return Path(chosen).absolute()
+        return _own_folder(Path(chosen).absolute())
     prefix = f"{re.sub(r'[^A-Za-z0-9_-]', '', project)[:40] or 'system'}-"
     cache = Path(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"), "polyarch", "logs")
     try:
@@ -46,6 +47,15 @@ def log_folder(project: str, chosen: str = "") -> Path:
         return Path(tempfile.mkdtemp(prefix=prefix, dir=cache))
     except OSError:  # a user without a writable home folder
         return Path(tempfile.mkdtemp(prefix=f"logs-{prefix}"))
+
+
+def _own_folder(folder: Path) -> Path:
+    """The folder, or a subfolder if it has the user's own logs: programs write theirs without any check."""
+    folder.mkdir(parents=True, exist_ok=True)
+    if not (folder / _MARK).exists() and any(file.suffix in (".log", ".txt") for file in folder.iterdir()):
+        return _own_folder(folder / "polyarch-logs")
+    (folder / _MARK).touch()
+    return folder
 
 
 def with_logs(message: str, folder: Path | str) -> str:

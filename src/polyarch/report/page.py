@@ -11,6 +11,7 @@ from importlib.resources import files
 from pathlib import Path
 
 from polyarch.core.records import Record
+from polyarch.experiment.results import outputs
 from polyarch.experiment.results.base import dumps
 from polyarch.experiment.results.files import write_file
 from polyarch.report.document import Cell, Document, Grid, Picture
@@ -31,7 +32,7 @@ def write_page(
     link = f'<a download="{name}" href="data:application/json;base64,{data}">{name}</a>'
     page = Path(folder) / "index.html"
     body = f"{content or elements(document)}<footer><p>{escape(foot)}</p><p>All figures: {link}</p></footer>"
-    write_file(page, whole_page(document.title, body))
+    write_file(page, whole_page(document.title, body), outputs.PAGE)
     return page
 
 

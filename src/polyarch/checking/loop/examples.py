@@ -20,6 +20,7 @@ from polyarch.experiment import catalogue
 from polyarch.experiment.recording.audit import unrelated_audit
 from polyarch.experiment.recording.format import Run, Taken, Violated, assembled
 from polyarch.experiment.recording.sim import Recorder
+from polyarch.experiment.results import outputs
 from polyarch.experiment.results.files import write_file
 from polyarch.runtimes.loading import ImportPath
 from polyarch.runtimes.sim.agenda import ns
@@ -51,7 +52,7 @@ def save(example: Example, folder: Path) -> Path:
     text = saved.encoded(example, folder)
     digest = hashlib.sha256(text).hexdigest()[:6]
     path = folder / f"{example.architecture}-{example.job}-{example.found_with_seed}-{digest}.json"
-    write_file(path, text + b"\n")
+    write_file(path, text + b"\n", outputs.NEW)
     return path
 
 

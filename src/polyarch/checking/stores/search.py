@@ -37,6 +37,7 @@ from polyarch.checking.stores.rounds import SURELY_A_FAILOVER, Performance
 from polyarch.checking.stores.subject import Subject
 from polyarch.checking.stores.workload import FEWEST_TRANSACTIONS
 from polyarch.core import Verdict
+from polyarch.experiment.results import outputs
 from polyarch.experiment.results.files import write_file
 from polyarch.runtimes.component import ComponentError
 from polyarch.runtimes.faults.kinds import FAULTS
@@ -368,7 +369,7 @@ class Search(Target[_Plan, dict[str, Violation], Violation, StoreCheck | StoreRe
             subject.members, self.cluster.promises, subject.on,
         )  # fmt: skip
         file = folder / f"{self.stem.name}.json"
-        write_file(file, msgspec.json.format(msgspec.json.encode(saved), indent=1) + b"\n")
+        write_file(file, msgspec.json.format(msgspec.json.encode(saved), indent=1) + b"\n", outputs.NEW)
         return file
 
 

@@ -10,6 +10,7 @@ from polyarch.choosing.applications.description import Step
 from polyarch.choosing.applications.drafts import draft
 from polyarch.choosing.applications.fitting import Observed, Sample, in_parallel
 from polyarch.experiment.errors import BadUse
+from polyarch.experiment.results import outputs
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.profile import Learned, Profile, Span
 from polyarch.experiment.settings.paths import check_file
@@ -27,14 +28,12 @@ def check_describable(file: str | Path, *, is_own: bool) -> None:
         raise BadUse("--describe requires your own system (a Compose file or a Procfile)")
     if Path(file).suffix not in (".yaml", ".yml"):
         raise BadUse(f"--describe takes the name of a .yaml file, not {str(file)!r}")
-    if Path(file).exists():
-        raise BadUse(f"--describe: {file} already exists, and was not changed")
-    check_file("--describe", file)
+    check_file("--describe", file, outputs.NEW)
 
 
 def write_description(profile: Profile, file: str | Path) -> None:
     """Write the file, and say what to do with it."""
-    write_file(file, description_of(profile, Path(file).stem))
+    write_file(file, description_of(profile, Path(file).stem), outputs.NEW)
     say(f"wrote {file}; put your rate and your targets there, and give it to polyarch choose")
 
 

@@ -45,6 +45,7 @@ from polyarch.diagnosis.outages.load_lab import Break
 from polyarch.diagnosis.outages.runner.schedules import PROMISES, Fault, Saved, draw, is_cache, suspect
 from polyarch.diagnosis.outages.totals import calls_under_load
 from polyarch.experiment.interrupts import Interrupted
+from polyarch.experiment.results import outputs
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.trial.spec import Question
@@ -506,7 +507,7 @@ class _Schedules(Target[Sequence[Fault], None, _Failure, SystemCheck]):
             tuple(self.plan.promises),
         )  # fmt: skip
         file = folder / f"{Path(x.subject.system.file).stem}-{secrets.token_hex(3)}.json"
-        write_file(file, msgspec.json.format(msgspec.json.encode(saved), indent=1) + b"\n")
+        write_file(file, msgspec.json.format(msgspec.json.encode(saved), indent=1) + b"\n", outputs.NEW)
         return file
 
     def record(self, searched: Searched[_Failure]) -> SystemCheck:

@@ -18,6 +18,7 @@ from polyarch.core import Done, Failure, Record, Request, Response, Verdict
 from polyarch.core.picture import Snapshot
 from polyarch.core.redaction import redacted, without_secrets
 from polyarch.core.suggestions import shell_line
+from polyarch.experiment.results import outputs
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.run import Comparison
 from polyarch.experiment.results.stored import RECORDING
@@ -199,7 +200,9 @@ class Recording(Record):
     def save(self, file: str | Path) -> None:
         """Write it as JSON; compressed if the name ends with ``.gz``."""
         data = msgspec.json.encode(without_secrets(self))
-        write_file(file, gzip.compress(data, 6, mtime=0) if str(file).endswith(".gz") else data)
+        write_file(
+            file, gzip.compress(data, 6, mtime=0) if str(file).endswith(".gz") else data, outputs.RECORDING
+        )
 
 
 def load_recording(file: str | Path) -> Recording:

@@ -4,4 +4,7 @@
 finds which part of a system is full.
 
 The full part may be cores, threads or a database's single writer, simulated or live (``Control.used``).
-``targets`` evaluates ``--expect``, and ``evidence`` words a verdict's evidence for display."""
+``targets`` evaluates ``--expect``, and ``evidence`` words a verdict's evidence for display.
+
+``files`` writes every output, and ``outputs`` recognises the files that it may replace.
+"""

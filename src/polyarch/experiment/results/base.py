@@ -20,8 +20,9 @@ import msgspec
 from polyarch.core.printable import printable
 from polyarch.core.records import Record
 from polyarch.core.redaction import without_secrets
-from polyarch.experiment.results.files import write_file
-from polyarch.experiment.results.stored import RECORD, Format
+from polyarch.experiment.results import outputs
+from polyarch.experiment.results.files import is_ours, write_file
+from polyarch.experiment.results.stored import PROFILE, RECORD, Format
 
 T = TypeVar("T")
 
@@ -54,7 +55,7 @@ class ResultRecord(Record):
     def report(self, folder: str | Path) -> Path | None:
         """Write a page with charts into a folder; returns the file to open, or None if there is nothing to
         report."""
-        return write(shown(self), Path(folder))
+        return write_report(self, Path(folder))
 
     def text(self, *, full: bool = False) -> str:
         """The output of the command line; ``full``: with all figures."""
@@ -139,6 +140,14 @@ def write(record: object, folder: Path) -> Path | None:
     return write(record, folder) if _registered(write, record) else None
 
 
+def write_report(record: object, folder: Path) -> Path | None:
+    """Like ``write``, without secrets.  If there is nothing to report, an earlier run's page is removed."""
+    written = write(shown(record), folder)
+    if written is None and is_ours(earlier := folder / "index.html", outputs.PAGE):
+        earlier.unlink()
+    return written
+
+
 def _document(record: Record, order: Literal["deterministic"] | None = None) -> dict[str, Any]:
     """The content of a record's file: without secrets, and with the version of its format."""
     document: dict[str, Any] = msgspec.to_builtins(without_secrets(record), order=order)
@@ -153,13 +162,14 @@ def dumps(record: Record) -> str:
 
 def save(record: Record, file: str | Path) -> None:
     """Write ``record`` to ``file``, or to standard output if it is ``-``.  Creates missing folders."""
-    write_text(file, dumps(record))
+    is_profile = isinstance(record, ResultRecord) and record.stored_as is PROFILE
+    write_text(file, dumps(record), outputs.PROFILE if is_profile else outputs.RECORD)
 
 
-def write_text(file: str | Path, text: str) -> None:
+def write_text(file: str | Path, text: str, output: outputs.Output) -> None:
     """Write to a file, or to standard output if it is ``-``."""
     if str(file) == "-":
         sys.stdout.write(text)
         sys.stdout.flush()
         return
-    write_file(file, text)
+    write_file(file, text, output)

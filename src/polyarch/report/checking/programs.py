@@ -18,6 +18,7 @@ from polyarch.checking.foreign.protocol import printable
 from polyarch.checking.foreign.records import Account, Line, MaelstromTest, ProgramCheck, ProgramReplay
 from polyarch.checking.loop.search import CheckRecord
 from polyarch.core.suggestions import shell_line
+from polyarch.experiment.results import outputs
 from polyarch.experiment.results.base import as_text, page, parts, write
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.run import never
@@ -352,5 +353,7 @@ def _(record: MaelstromTest) -> str:
 @write.register(MaelstromTest)
 def _(record: Any, folder: Path) -> Path:
     body = as_text(record) if isinstance(record, MaelstromTest) else _pictured(record)
-    write_file(folder / "index.html", whole_page(getattr(record, "job", "maelstrom test"), body))
+    write_file(
+        folder / "index.html", whole_page(getattr(record, "job", "maelstrom test"), body), outputs.PAGE
+    )
     return folder / "index.html"

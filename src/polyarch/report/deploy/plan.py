@@ -18,7 +18,6 @@ from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.choice import Choice
 from polyarch.experiment.results.environment import Environment, environment
-from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.run import BlastRadius, Comparison, RunRecord, load, loads
 from polyarch.experiment.results.stored import DIAGNOSIS, RECORD, Format
 from polyarch.experiment.settings.paths import check_folder, check_readable
@@ -27,6 +26,7 @@ from polyarch.own_systems.readers.compose_merge import overrides_of
 from polyarch.own_systems.system import OwnSystem
 from polyarch.report.deploy import own_plan
 from polyarch.report.deploy.architectures import Manifests, Target, asked_for
+from polyarch.report.deploy.folder import check_export, write_export
 from polyarch.report.deploy.services import OwnManifests
 from polyarch.runtimes.local.deployed import GATEWAY, PORTS
 
@@ -127,7 +127,7 @@ def folder_for(output: str | Path | None, name: str, to: Target, force: bool) ->
     folder = Path(output or f"{name}-{to}")
     check_folder("--output", folder)
     if not force and folder.exists() and any(folder.iterdir()):
-        raise BadUse(f"{folder} is not empty: --force replaces files in it")
+        raise BadUse(f"{folder} is not empty: --force replaces an earlier export in it")
     return folder
 
 
@@ -176,12 +176,7 @@ def export_choice(
     folder, overrides = folder_for(output, name, to, force), own.overrides.splitlines()
     made = own_plan.PlanManifests(own.description, own.front_service, name, choice, folder, overrides)
     files, source = made.files(), Path(own.file)
-    for path in (folder / name for name in files):
-        is_ours = path.is_file() and path.read_text(errors="replace").startswith(own_plan.MARK)
-        if os.path.lexists(path) and not is_ours:
-            raise BadUse(f"{path} was not written by polyarch export: name another folder with --output")
-    for written, content in files.items():
-        write_file(folder / written, content)
+    write_export(folder, files)
     words = ["docker", "compose", "-p", made.project]  # .env may name the user's own project
     for path in source, *overrides_of(source), *map(Path, overrides), folder / own_plan.FILE:
         words += ["-f", str(path)]
@@ -224,6 +219,8 @@ class Plan:
             where = "in its container" if self.own.engine else "on this machine"
             self.measured = f"while each service was killed {where}"
         self.folder = folder_for(output, self.name, to, force)
+        names = ["measured.yaml"] if self.own and to == "compose" else [f"{to}.yaml", Manifests.secret[to]]
+        check_export(self.folder, names if self.own else [*names, "image/Dockerfile", "image/system.json"])
         if measured is not None:
             self.run = self._read(Path(measured)) if self.own is None else _read_diagnosis(measured, self.own)
             self.measured = f"in {measured}"
@@ -294,8 +291,7 @@ class Plan:
                 )
             compose = shlex.quote(f"{self.folder}/compose.yaml")
         files = made.files(self.to)
-        for file, content in files.items():
-            write_file(self.folder / file, content, private=file == Manifests.secret[self.to])
+        write_export(self.folder, files, private=Manifests.secret[self.to])
         start = {
             "compose": (f"docker compose -f {compose} up --build",),
             "kubernetes": (*builds, f"kubectl apply -f {shlex.quote(str(self.folder))}"),

@@ -19,6 +19,7 @@ from typing import Any
 import msgspec
 
 from polyarch.experiment.recording.format import Recording, Run
+from polyarch.experiment.results import outputs
 from polyarch.experiment.results.base import shown
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.run import Comparison, RunRecord
@@ -28,7 +29,7 @@ from polyarch.report.view.telling import Happened, Told, amount_in_words, second
 
 def write_recording(recording: Recording, file: Path) -> Path:
     """Write the page of a recording."""
-    write_file(file, page_of(recording))
+    write_file(file, page_of(recording), outputs.PAGE)
     return file
 
 
