@@ -17,8 +17,9 @@ from pathlib import Path
 import msgspec
 
 from common import arguments, emit, environment
+from polyarch.diagnosis.engine.scope import Scope
 from polyarch.diagnosis.lab.load.users import Scripted
-from polyarch.diagnosis.outages.diagnose import Examiner, Scope
+from polyarch.diagnosis.outages.diagnose import Examiner
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.trial.trial import Trial

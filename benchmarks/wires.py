@@ -27,7 +27,8 @@ import uvloop
 
 from common import arguments, emit, environment, shown, spread
 from polyarch.runtimes.component import accepts_connections, free_port
-from polyarch.runtimes.links.wires import Wire, Wires
+from polyarch.runtimes.links.sides import Wire
+from polyarch.runtimes.links.wires import Wires
 from switches import REQUEST, asked, cpu
 from switches_system import installed, serve
 

@@ -16,7 +16,7 @@ from typing import Any
 from playwright.sync_api import sync_playwright
 
 import polyarch as pa
-from polyarch.checking.loop import search
+from polyarch.checking.loop import examples
 from polyarch.experiment.recording.format import Recording, load_recording
 from polyarch.report.checking import checks
 from polyarch.report.view.page import write_recording
@@ -52,7 +52,9 @@ def main() -> None:
             pa.run(**asked, on="sim", seed=1, record=file)
             recorded(page, load_recording(file), name)
         recorded(
-            page, checks.recording(str(GONE.relative_to(DOCS.parent)), search.load(GONE), {}), "write-is-gone"
+            page,
+            checks.recording(str(GONE.relative_to(DOCS.parent)), examples.load(GONE), {}),
+            "write-is-gone",
         )
         mending(browser, Path(folder))
         live(page)

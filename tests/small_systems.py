@@ -8,7 +8,8 @@ from pathlib import Path
 from typing import Any
 
 from polyarch.core import Architecture, Node, Refused, System, parameter, rpc
-from polyarch.core.job import Done, Job, Operation, Visit
+from polyarch.core.job import Job, Operation, Visit
+from polyarch.core.outcomes import Done
 from polyarch.core.randomness import Random
 from polyarch.core.system import Verdict
 

@@ -260,6 +260,7 @@ def test_the_oracle_needs_no_sandbox_and_no_clock() -> None:
     records += "own_systems.products", "own_systems.workload.job", "own_systems.description"
     records += "runtimes.links.ledger", "runtimes.links.call_faults", "own_systems.stand_ins.records"
     records += "own_systems.sandbox.messages", "own_systems.sandbox.operations"  # records and interfaces
+    records += "runtimes.links.protocols.names", "runtimes.links.protocols.private"  # the names of calls
     records += ("own_systems.workload.markup",)  # the tags of a page
     allowed = ("polyarch.core", *(f"polyarch.{name}" for name in records))
     for path in (SOURCE / "diagnosis" / "oracle").rglob("*.py"):

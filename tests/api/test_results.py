@@ -13,7 +13,8 @@ import pytest
 
 import polyarch as pa
 from polyarch.experiment.results.base import ResultRecord
-from polyarch.experiment.results.run import Latency, RunRecord
+from polyarch.experiment.results.latency import Latency
+from polyarch.experiment.results.run import RunRecord
 
 
 @pytest.fixture(scope="module")

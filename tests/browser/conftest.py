@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 import polyarch as pa
-from polyarch.checking.loop import search
+from polyarch.checking.loop import examples
 from polyarch.experiment.recording.format import Messages, Operations, Part, Recording, Run, load_recording
 from polyarch.report.view.page import write_recording
 
@@ -64,11 +64,11 @@ def pages(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path]:
     pa.run(
         "three_tier", "shop", on="sim", seed=1, duration=3.0, rate=40.0, faults="crash:data@1-2", record=shop
     )
-    example = search.load(SCHEDULES / "primary_backup-sync_before_answer.json")
+    example = examples.load(SCHEDULES / "primary_backup-sync_before_answer.json")
     recordings = {
         "raft": load_recording(raft),
         "shop": load_recording(shop),
-        "broken": Recording((search.recorded(example, search.remake(example)),)),
+        "broken": Recording((examples.recorded(example, examples.remake(example)),)),
         "large": Recording((large(),)),
     }
     return {name: write_recording(made, folder / f"{name}.html") for name, made in recordings.items()}

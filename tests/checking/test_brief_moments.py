@@ -7,7 +7,7 @@ import pytest
 from every_order import enumerate_all
 
 import polyarch as pa
-from polyarch.checking.loop import search
+from polyarch.checking.loop import examples
 from polyarch.checking.simulated.schedule import Setting
 from polyarch.checking.strategies.exhaustive import exhaustive
 from polyarch.checking.strategies.exhaustive.exhaustive import Enumeration
@@ -74,8 +74,8 @@ class Lease(pa.Architecture):
 
 
 def replays_exactly(record):
-    example = search.load(Path(record.violation.file))
-    return example.is_run(search.replay(example, example.schedule.make()))
+    example = examples.load(Path(record.violation.file))
+    return example.is_run(examples.replay(example, example.schedule.make()))
 
 
 @pytest.mark.parametrize("how", [{"seeds": 20}, {"exhaustive": True, "deviations": 0}])
@@ -169,7 +169,7 @@ def test_a_race_within_one_process_needs_one_deviation(gives_way, tmp_path):
     assert found.violation.kind == "no add is lost"
     assert replays_exactly(found)
     example = found.violation.example
-    assert search.recorded(example, example.schedule.make()).violated is not None
+    assert examples.recorded(example, example.schedule.make()).violated is not None
 
 
 def test_a_handler_that_does_not_give_way_is_never_interrupted(tmp_path):

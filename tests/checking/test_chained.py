@@ -5,7 +5,8 @@ import pytest
 
 from corpus.journal import Journal
 from corpus.tokens import Tokens
-from polyarch.checking.loop.search import replay, violation
+from polyarch.checking.loop.examples import replay
+from polyarch.checking.loop.search import violation
 from polyarch.checking.shrinking.shrink import shrink
 from polyarch.checking.simulated.execute import perform
 from polyarch.checking.simulated.schedule import PlannedVisit, Schedule, Setting

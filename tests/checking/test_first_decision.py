@@ -14,7 +14,7 @@ from corpus.threephase import ThreePhase
 from corpus.usernames import UserNames
 from corpus.vouchers import Vouchers
 from polyarch import Operation
-from polyarch.checking.loop import search
+from polyarch.checking.loop import examples, search
 from polyarch.checking.loop.tally import summary
 from polyarch.checking.simulated.execute import perform
 from polyarch.checking.simulated.schedule import Setting
@@ -84,8 +84,8 @@ def test_a_bug_in_the_first_decision_is_found_and_replayed(kind, bug, more):
     made = setting(kind, bug, **more)
     record, example = search.check(made, 1000, workers=1, folder=None, budget=60)
     assert preset_of(made, record.violation.seed) == "first_decision"
-    assert example.is_run(search.replay(example, (made.architecture, made.job)))
-    assert not search.replay(example, (kind(), made.job)).violations
+    assert example.is_run(examples.replay(example, (made.architecture, made.job)))
+    assert not examples.replay(example, (kind(), made.job)).violations
 
 
 @pytest.mark.slow

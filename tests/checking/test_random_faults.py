@@ -10,7 +10,8 @@ import pytest
 from polyarch.catalogue.architectures.agreement.multi_paxos import MultiPaxos
 from polyarch.catalogue.architectures.agreement.raft import Raft, RaftStore
 from polyarch.catalogue.architectures.client_server.single_server import SingleServer
-from polyarch.checking.loop.search import check, load, remake, replay
+from polyarch.checking.loop.examples import load, remake, replay
+from polyarch.checking.loop.search import check
 from polyarch.checking.simulated.execute import perform
 from polyarch.checking.simulated.schedule import Setting
 from polyarch.checking.strategies.timed_faults import FaultGenerator, draw

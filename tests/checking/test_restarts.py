@@ -8,7 +8,7 @@ import polyarch as pa
 from corpus.failover import Failover
 from corpus.raft import Raft
 from corpus.synod import Synod
-from polyarch.checking.loop.search import Example
+from polyarch.checking.loop.records import Example
 from polyarch.checking.simulated.execute import SIMULATOR, perform
 from polyarch.checking.simulated.moments import moment_of, tied
 from polyarch.checking.simulated.schedule import PlannedVisit, Schedule, Setting

@@ -24,7 +24,8 @@ from corpus.viewservice import ViewService
 from corpus.viewstamped import Viewstamped
 from polyarch.catalogue.architectures.agreement.raft import RaftStore
 from polyarch.catalogue.architectures.peer_to_peer.multicast import Multicast
-from polyarch.checking.loop.search import check, explore, load, replay
+from polyarch.checking.loop.examples import load, replay
+from polyarch.checking.loop.search import check, explore
 from polyarch.checking.shrinking import candidates
 from polyarch.checking.simulated.execute import perform
 from polyarch.checking.simulated.moments import BRIEF, in_a_sentence, is_of_one_message

@@ -15,7 +15,8 @@ from polyarch.catalogue.architectures.peer_to_peer.multicast import Multicast
 from polyarch.catalogue.architectures.peer_to_peer.static_peers import StaticPeers
 from polyarch.choosing.studies.compare import compare
 from polyarch.core import Refused, rpc
-from polyarch.core.job import Done, Operation
+from polyarch.core.job import Operation
+from polyarch.core.outcomes import Done
 from polyarch.experiment.load.generator import Load
 from polyarch.experiment.probes import outage as outages
 from polyarch.experiment.probes.outage import Outage

@@ -45,7 +45,7 @@ def test_ctrl_c_after_saving_names_the_file(polyarch: Any, monkeypatch: Any, che
         monkeypatch.setattr("polyarch.checking.shrinking.shrink.ScheduleReducer.run", ctrl_c)
         monkeypatch.setattr("polyarch.cli.output.parts", ctrl_c)
     else:
-        monkeypatch.setattr("polyarch.checking.loop.search.recorded", ctrl_c)
+        monkeypatch.setattr("polyarch.checking.loop.examples.recorded", ctrl_c)
     code, _, err = polyarch(*check[:3], "--record", "run.json", *check[3:])
     (file,) = Path("failing").iterdir()
     assert (code, err) == (130, f"polyarch: the failing schedule is saved in {file}\npolyarch: interrupted\n")

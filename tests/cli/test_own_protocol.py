@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 import polyarch as pa
-from polyarch.checking.loop import search
+from polyarch.checking.loop import examples
 from polyarch.core.convergence import _differences
 from polyarch.experiment.results.evidence import comparable
 from polyarch.report.view.telling import tell
@@ -115,7 +115,7 @@ def test_what_is_no_request_of_the_replicas_is_refused(polyarch, changed, wrong)
 def test_the_page_of_a_violation_that_the_audit_finds_opens_at_its_cause(changed, tmp_path):
     file = changed("        await self.disk.durable()\n", "")
     example = pa.check(file, random="crash", workers=1, folder=tmp_path).violation.example
-    run = search.recorded(example, search.remake(example, [file]))
+    run = examples.recorded(example, examples.remake(example, [file]))
     told = tell(run)
     assert told.headline.startswith("Broken: every add counts once (got ")
     last = max(*run.operations.begin, *(crash.start for crash in run.disturbances))

@@ -6,12 +6,14 @@ import pytest
 
 import polyarch as pa
 from polyarch.diagnosis.findings.baseline import judged, unmeasured, weaker_than
-from polyarch.diagnosis.lab.stores import Contents, loss_of
+from polyarch.diagnosis.lab.stores import loss_of
 from polyarch.diagnosis.oracle.aims import Call, parse_call
 from polyarch.diagnosis.oracle.call_records import CallResult, Calls, RequestCalls, Struck
 from polyarch.diagnosis.outages.runner.caches import has_refilled
+from polyarch.own_systems.products.product import Contents
 from polyarch.runtimes.links.call_faults import REQUEST, Conversation, Orders, Point, Watch
-from polyarch.runtimes.links.call_names import SESSION, Namer, may_write
+from polyarch.runtimes.links.call_names import Namer
+from polyarch.runtimes.links.protocols.names import SESSION, may_write
 
 POSTGRESQL = b"\0\0\0\x08\x04\xd2\x16\x2f"
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from polyarch.core.job import Done
+from polyarch.core.outcomes import Done
 from polyarch.diagnosis.oracle.checkers.consequences import Answers, Work
 from polyarch.own_systems.workload.job import Audit
 

@@ -20,7 +20,7 @@ from polyarch.own_systems.feeds.feed import Change
 from polyarch.own_systems.workload.recording.people import People
 from polyarch.own_systems.workload.recording.substitutes import substitutes, with_substitutes
 from polyarch.runtimes.links.call_faults import REQUEST, Message, Point
-from polyarch.runtimes.links.call_names import may_write
+from polyarch.runtimes.links.protocols.names import may_write
 from polyarch.runtimes.links.protocols.sql import form_of, statement_name
 
 

@@ -2,7 +2,8 @@
 
 import pytest
 
-from polyarch.diagnosis.lab.stores import Contents, loss_of
+from polyarch.diagnosis.lab.stores import loss_of
+from polyarch.own_systems.products.product import Contents
 
 
 def told(name, **more):

@@ -16,7 +16,7 @@ from polyarch.diagnosis.findings.record import ChangedRow, Diagnosis, Finding
 from polyarch.diagnosis.oracle.aims import Call
 from polyarch.diagnosis.oracle.call_records import Calls, Unguarded
 from polyarch.diagnosis.oracle.observation import Timed
-from polyarch.runtimes.links.call_names import MAIL
+from polyarch.runtimes.links.protocols.names import MAIL
 
 POST = "POST /letters"
 

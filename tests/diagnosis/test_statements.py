@@ -14,7 +14,8 @@ from polyarch.diagnosis.oracle.aims import Call
 from polyarch.diagnosis.oracle.observation import Observation
 from polyarch.diagnosis.oracle.usual.statements import numbered_like, statement_of
 from polyarch.runtimes.links.call_faults import Conversation, Orders, Watch
-from polyarch.runtimes.links.call_names import Namer, without_values
+from polyarch.runtimes.links.call_names import Namer
+from polyarch.runtimes.links.protocols.names import without_values
 
 SEEN, NAME, CREDIT = (f"UPDATE users SET {column} = 1" for column in ("seen", "name", "credit"))
 SECOND = Call("POST /", "web", "db", "UPDATE users", 2)

@@ -11,7 +11,7 @@ import pytest
 from running import MOUNTED, PROBE, ROOT, Running, compose, on_the_engine, polyarch, project, started
 
 from polyarch.own_systems.sandbox.engine.connection import connect, find_engine
-from polyarch.own_systems.sandbox.messages import Rule
+from polyarch.runtimes.links.rules import Rule
 
 pytestmark = [pytest.mark.docker, pytest.mark.usefixtures("nothing_is_left")]
 

@@ -13,7 +13,7 @@ import pytest
 from running import MOUNTED, Running, project
 
 from polyarch.own_systems.sandbox.engine import hub_client
-from polyarch.own_systems.sandbox.messages import Rule
+from polyarch.runtimes.links.rules import Rule
 from rewinding import require
 
 SANDBOXES = [

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 import polyarch as pa
-from polyarch.checking.loop import search
+from polyarch.checking.loop import examples
 from polyarch.experiment.recording.format import ANSWER, CALL, FAILURE, Run, load_recording
 from polyarch.experiment.recording.sim import Recorder
 from polyarch.experiment.settings import resolve
@@ -144,8 +144,8 @@ def test_beyond_the_limit_whole_operations_are_left_out_and_failures_last(
 
 
 def test_a_schedule_that_breaks_a_promise_is_recorded_to_the_moment_when_it_shows() -> None:
-    example = search.load(SCHEDULES / "primary_backup-sync_before_answer.json")
-    made = search.recorded(example, search.remake(example))
+    example = examples.load(SCHEDULES / "primary_backup-sync_before_answer.json")
+    made = examples.recorded(example, examples.remake(example))
     check_causes(made)
     assert made.violated is not None
     assert made.violated.promise == example.violation.kind

@@ -9,7 +9,8 @@ import pytest
 from polyarch.catalogue.architectures.agreement.raft import RaftStore
 from polyarch.catalogue.architectures.peer_to_peer.chord import ChordRing
 from polyarch.experiment.results.environment import Environment
-from polyarch.experiment.results.run import Cost, Latency, Operations, RunRecord, Verdict
+from polyarch.experiment.results.latency import Latency
+from polyarch.experiment.results.run import Cost, Operations, RunRecord, Verdict
 from polyarch.experiment.results.targets import Judged, judge, parse
 from polyarch.jobs.kv import Kv
 from polyarch.jobs.lookup import Lookup

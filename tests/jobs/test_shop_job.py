@@ -19,7 +19,7 @@ from msgspec.structs import replace
 
 from polyarch.core import Operation, Random, Timeout, Visit
 from polyarch.core.http import routes_of
-from polyarch.core.job import Done
+from polyarch.core.outcomes import Done
 from polyarch.jobs.shop import Shop, ShopJob
 from polyarch.jobs.shop_books import Books, Line, Order, Payment, Product, Reservation, Shipment
 from polyarch.jobs.workload.online_retail import Invoice, OnlineRetail, Sale

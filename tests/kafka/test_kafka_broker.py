@@ -27,7 +27,8 @@ from polyarch.own_systems.workload.messages.known import send_message
 from polyarch.own_systems.workload.recording.ports import Port, Ports
 from polyarch.own_systems.workload.recording.relay import Relay
 from polyarch.runtimes.links.protocols import kafka
-from polyarch.runtimes.links.wires import Wire, Wires
+from polyarch.runtimes.links.sides import Wire
+from polyarch.runtimes.links.wires import Wires
 
 pytestmark = pytest.mark.kafka
 HERE = Path(__file__).parent

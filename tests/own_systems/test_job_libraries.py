@@ -9,7 +9,8 @@ from polyarch.own_systems.amqp import names_in
 from polyarch.own_systems.feeds.feed import FAILED, RESULT, WAITING
 from polyarch.own_systems.feeds.job_libraries.library import Key
 from polyarch.own_systems.feeds.job_libraries.records import JobRecords
-from polyarch.runtimes.links.call_names import SESSION, Namer
+from polyarch.runtimes.links.call_names import Namer
+from polyarch.runtimes.links.protocols.names import SESSION
 
 ID = "0b9d1c3e-5f6a-4b7c-8d9e-0a1b2c3d4e5f"
 MESSAGE = {

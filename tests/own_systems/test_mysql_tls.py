@@ -10,7 +10,8 @@ import trustme
 
 from polyarch.runtimes.links.ledger import told
 from polyarch.runtimes.links.rules import Rule
-from polyarch.runtimes.links.wires import Wire, Wires
+from polyarch.runtimes.links.sides import Wire
+from polyarch.runtimes.links.wires import Wires
 
 pytestmark = pytest.mark.local
 

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 import polyarch as pa
-from polyarch.diagnosis.outages.diagnose import Diagnosis
+from polyarch.diagnosis.findings.record import Diagnosis
 from polyarch.experiment.recording.format import load_recording
 from polyarch.own_systems.description import Description, Service
 from polyarch.own_systems.system import front_of

@@ -12,10 +12,11 @@ from typing import Any
 import pytest
 import uvloop
 
-from polyarch.own_systems.sandbox.messages import Rule
 from polyarch.runtimes.links.call_faults import Orders, Point
 from polyarch.runtimes.links.ledger import Exchange, told
-from polyarch.runtimes.links.wires import Wire, Wires
+from polyarch.runtimes.links.rules import Rule
+from polyarch.runtimes.links.sides import Wire
+from polyarch.runtimes.links.wires import Wires
 
 pytestmark = pytest.mark.local
 

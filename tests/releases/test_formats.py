@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 import polyarch as pa
-from polyarch.checking.loop import search
+from polyarch.checking.loop import examples
 from polyarch.diagnosis.findings.saved import read_finding
 from polyarch.experiment import catalogue
 from polyarch.experiment.recording.format import load_recording
@@ -40,7 +40,7 @@ NEWEST = {
     stored.RECORD: ("marked/record-2.json", lambda file: run.load(file, pa.RunRecord)),
     stored.PROFILE: ("marked/profile-1.json", profile.read),
     stored.RECORDING: ("recording.json.gz", load_recording),
-    stored.SCHEDULE: ("marked/check-2.json", search.load),
+    stored.SCHEDULE: ("marked/check-2.json", examples.load),
 }
 
 
@@ -87,15 +87,15 @@ def test_a_schedule_of_any_release_is_replayed(name):
 
 
 def test_a_new_schedule_names_the_catalogues_classes_by_name(tmp_path):
-    example = search.load(STORED / "marked/check-2.json")
-    file = search.save(example, tmp_path)
+    example = examples.load(STORED / "marked/check-2.json")
+    file = examples.save(example, tmp_path)
     schedule = json.loads(file.read_text())["schedule"]
     assert [(schedule[part]["name"], len(schedule[part])) for part in ("architecture", "job")] == [
         ("raft", 2),
         ("kv", 2),
     ]
-    assert search.load(file) == example
-    assert type(search.remake(example)[0]) is catalogue.architecture("raft")
+    assert examples.load(file) == example
+    assert type(examples.remake(example)[0]) is catalogue.architecture("raft")
 
 
 def test_a_new_schedule_of_an_own_file_moves_with_its_project(tmp_path):
@@ -105,7 +105,7 @@ def test_a_new_schedule_of_an_own_file_moves_with_its_project(tmp_path):
     file = Path(found.violation.file)
     assert str(tmp_path) not in file.read_text()
     there = (tmp_path / "here").rename(tmp_path / "there")
-    assert search.load(there / "failing" / file.name).schedule.architecture.file == str(there / own.name)
+    assert examples.load(there / "failing" / file.name).schedule.architecture.file == str(there / own.name)
     assert pa.replay(there / "failing" / file.name, there / own.name).exact
 
 

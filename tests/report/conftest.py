@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 
 from polyarch.experiment.results.environment import Environment
+from polyarch.experiment.results.latency import Latency
 from polyarch.experiment.results.run import (
     BlastRadius,
     Comparison,
     Cost,
-    Latency,
     Operations,
     RunRecord,
     Spread,

@@ -5,7 +5,7 @@ import dataclasses
 import pytest
 from msgspec.structs import replace
 
-from polyarch.checking.loop import search
+from polyarch.checking.loop import examples
 from polyarch.report.counterexample.closing_sentence import headlined, history
 from polyarch.report.counterexample.fault_sentences import FaultSentences
 from polyarch.report.view.telling import tell
@@ -63,21 +63,21 @@ def test_every_kind_of_fault_has_words(kind):
 
 
 def quorum():
-    example = search.load(SCHEDULES / "quorum-write_once.json")
-    return example, search.remake(example)
+    example = examples.load(SCHEDULES / "quorum-write_once.json")
+    return example, examples.remake(example)
 
 
 def test_a_recording_without_its_schedule_blames_no_fault():
-    assert tell(search.recorded(*quorum())).headline == "A read returned an old value."
+    assert tell(examples.recorded(*quorum())).headline == "A read returned an old value."
 
 
 def test_a_fault_that_followed_the_wrong_read_is_not_blamed(monkeypatch):
     example, made = quorum()
-    run, result, replay = headlined(example, made), search.replay(example, made), search.replay
+    run, result, replay = headlined(example, made), examples.replay(example, made), examples.replay
     after = max(run.operations.end[i] for i in run.violated.operations) / 1e6 + 1e-5
     schedule = replace(result.schedule, faults=(*result.schedule.faults, crash("server-1", after, None)))
     monkeypatch.setattr(
-        search, "replay", lambda *a, **k: dataclasses.replace(replay(*a, **k), schedule=schedule)
+        examples, "replay", lambda *a, **k: dataclasses.replace(replay(*a, **k), schedule=schedule)
     )
-    monkeypatch.setattr(search, "recorded", lambda *_: run)
+    monkeypatch.setattr(examples, "recorded", lambda *_: run)
     assert headlined(example, made).violated.headline == run.violated.headline

@@ -6,7 +6,7 @@ import pytest
 
 import polyarch as pa
 from polyarch.catalogue.blocks.shop import services
-from polyarch.checking.loop.search import remake
+from polyarch.checking.loop.examples import remake
 from polyarch.report.counterexample import story
 from polyarch.report.counterexample.closing_sentence import headlined
 from polyarch.report.view import telling

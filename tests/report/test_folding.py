@@ -4,10 +4,10 @@ from pathlib import Path
 
 import pytest
 
-from polyarch.checking.loop import search
+from polyarch.checking.loop import examples
 from polyarch.core import Refused
 from polyarch.experiment.results.evidence import broken, readable
-from polyarch.report.counterexample import story
+from polyarch.report.counterexample import space_time, story
 from polyarch.report.counterexample.fault_sentences import outages
 from polyarch.report.counterexample.folding import Moment, chatter, prelude, repeats
 from polyarch.report.counterexample.story_messages import lines, note_races
@@ -47,12 +47,12 @@ def test_a_long_story_loses_its_most_frequent_kind_but_not_what_a_fault_struck_n
 
 
 def test_both_votes_of_a_server_that_votes_twice_are_in_the_diagram():
-    example = search.load(SCHEDULES / "raft-one_vote_per_term.json")
-    told = story.tell(example, search.remake(example))
+    example = examples.load(SCHEDULES / "raft-one_vote_per_term.json")
+    told = story.tell(example, examples.remake(example))
     votes = [e for e in told.events if e.text.startswith("request_vote = ") and "True" in e.text]
     assert len({e.target for e in votes}) >= 2
     assert not [e for e in told.events if e.kind == "several" and "repeats" not in e.text]
-    assert max(len(line) for _, line in story.diagram(told, 80)) <= 80
+    assert max(len(line) for _, line in space_time.diagram(told, 80)) <= 80
 
 
 @pytest.mark.parametrize(

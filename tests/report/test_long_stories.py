@@ -5,9 +5,10 @@ from pathlib import Path
 import pytest
 
 import polyarch as pa
-from polyarch.checking.loop import search
-from polyarch.checking.loop.search import Example
-from polyarch.checking.simulated.execute import SIMULATOR, Violation
+from polyarch.checking.loop import examples
+from polyarch.checking.loop.records import Example
+from polyarch.checking.simulated.execute import SIMULATOR
+from polyarch.checking.simulated.result import Violation
 from polyarch.checking.simulated.schedule import PlannedVisit, Schedule, Setting
 from polyarch.core import Operation
 from polyarch.jobs.kv import KeyValue, Kv
@@ -97,8 +98,8 @@ def test_the_audit_is_folded_unless_the_violation_needs_it(job, reads):
 
 
 def test_a_request_that_only_restates_its_operation_does_not_displace_the_protocol():
-    example = search.load(
+    example = examples.load(
         Path(__file__).parent.parent / "catalogue/architectures/schedules/paxos-promise_on_disk.json"
     )
-    events = story.tell(example, search.remake(example)).events
+    events = story.tell(example, examples.remake(example)).events
     assert any(e.text.startswith("accept(") and 0.76 < e.time < 0.78 for e in events)

@@ -11,7 +11,8 @@ import pytest
 from polyarch.checking.simulated.moments import tied
 from polyarch.report.checking.checks import failing_at_most
 from polyarch.report.counterexample.fault_sentences import FaultSentences, wrapped
-from polyarch.report.counterexample.story import Event, Story, diagram, picture
+from polyarch.report.counterexample.space_time import diagram, picture
+from polyarch.report.counterexample.story_lines import Event, Story
 from polyarch.runtimes.faults.spec import KINDS, Fault
 
 

@@ -5,13 +5,14 @@ import itertools
 import pytest
 
 import polyarch as pa
-from polyarch.checking.loop.search import Example
-from polyarch.checking.simulated.execute import SIMULATOR, Violation
+from polyarch.checking.loop.records import Example
+from polyarch.checking.simulated.execute import SIMULATOR
 from polyarch.checking.simulated.moments import tied
+from polyarch.checking.simulated.result import Violation
 from polyarch.checking.simulated.schedule import Order, PlannedVisit, Schedule, Setting
 from polyarch.core import Operation, Refused
 from polyarch.jobs.kv import KeyValue, Kv
-from polyarch.report.counterexample import story
+from polyarch.report.counterexample import space_time, story
 from polyarch.runtimes.faults.spec import Fault
 
 
@@ -145,7 +146,7 @@ def test_a_failure_after_the_timeout_still_says_that_the_process_is_down():
     ],
 )
 def test_a_lost_message_names_the_crash_that_destroyed_it(faults, value, row):
-    assert any(line.endswith(row) for _, line in story.diagram(told(*faults, values=[value]), 200))
+    assert any(line.endswith(row) for _, line in space_time.diagram(told(*faults, values=[value]), 200))
 
 
 def pause(name, start, end):

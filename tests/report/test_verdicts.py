@@ -7,11 +7,11 @@ from typing import Any
 import msgspec
 import pytest
 
+from polyarch.experiment.results.latency import Latency
 from polyarch.experiment.results.run import (
     BlastRadius,
     Comparison,
     Cost,
-    Latency,
     Measure,
     Operations,
     Spread,

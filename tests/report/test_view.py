@@ -15,7 +15,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from polyarch.checking.loop import search
+from polyarch.checking.loop import examples
 from polyarch.core.system import Verdict
 from polyarch.experiment.recording.format import (
     CALL,
@@ -138,8 +138,8 @@ def test_slower_is_said_only_if_the_figures_can_tell() -> None:
     ],
 )
 def test_a_broken_promise_is_a_title_that_states_the_problem(schedule: str, headline: str) -> None:
-    example = search.load(SCHEDULES / f"{schedule}.json")
-    told = tell(headlined(example, search.remake(example)))
+    example = examples.load(SCHEDULES / f"{schedule}.json")
+    told = tell(headlined(example, examples.remake(example)))
     assert told.headline == headline
     assert example.violation.kind in told.headline + told.note
     assert not any("not listed" in line.text for line in told.happened)

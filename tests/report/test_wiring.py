@@ -8,7 +8,8 @@ import pytest
 
 from polyarch.core.system import System
 from polyarch.experiment import catalogue
-from polyarch.report.wiring import mermaid, svg, tree, wiring
+from polyarch.experiment.results.structure import wiring
+from polyarch.report.wiring import mermaid, svg, tree
 
 
 def system(name: str) -> System:

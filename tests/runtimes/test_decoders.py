@@ -10,8 +10,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from polyarch.runtimes.links.call_faults import Conversation, Orders, Watch
-from polyarch.runtimes.links.call_names import MAIL, Namer
+from polyarch.runtimes.links.call_names import Namer
 from polyarch.runtimes.links.ledger import told
+from polyarch.runtimes.links.protocols.names import MAIL
 from polyarch.runtimes.links.streams import Streams
 
 PREFACE, AMQP = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", b"AMQP\0\0\x09\x01"

@@ -2,8 +2,8 @@
 
 import pytest
 
-from polyarch.runtimes.links.call_names import SESSION
 from polyarch.runtimes.links.protocols.mysql import MySql
+from polyarch.runtimes.links.protocols.names import SESSION
 from polyarch.runtimes.links.protocols.postgresql import PostgreSql
 from polyarch.runtimes.links.protocols.sql import statement_name
 

@@ -14,7 +14,7 @@ import msgspec
 import pytest
 from examined import Examined
 
-from polyarch.diagnosis.outages.diagnose import Diagnosis
+from polyarch.diagnosis.findings.record import Diagnosis
 
 PROJECTS = Path(__file__).with_name("projects")
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from polyarch.diagnosis.outages.diagnose import Diagnosis
+from polyarch.diagnosis.findings.record import Diagnosis
 
 
 class Examined:

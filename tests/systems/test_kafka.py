@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from polyarch.runtimes.links.wires import Wire, Wires
+from polyarch.runtimes.links.sides import Wire
+from polyarch.runtimes.links.wires import Wires
 
 CLIENTS = Path(__file__).with_name("projects") / "kafka/clients.py"
 

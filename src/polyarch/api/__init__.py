@@ -41,13 +41,13 @@ if TYPE_CHECKING:
     from polyarch.api.exporting import export
     from polyarch.api.running import calibrate, run
     from polyarch.api.verifying import verify
-    from polyarch.checking.loop.search import CheckRecord, Replay
+    from polyarch.checking.loop.records import CheckRecord, Replay
     from polyarch.checking.verify.history import Verified
     from polyarch.choosing.studies.placement import Placed
     from polyarch.choosing.studies.scale import Scale
     from polyarch.choosing.studies.sweep import Sweep
     from polyarch.choosing.studies.transparency import Transparency
-    from polyarch.diagnosis.outages.diagnose import Diagnosis
+    from polyarch.diagnosis.findings.record import Diagnosis
     from polyarch.experiment.errors import BadUse
     from polyarch.experiment.results.choice import Choice
     from polyarch.experiment.results.profile import Profile

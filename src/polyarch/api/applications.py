@@ -27,11 +27,11 @@ from polyarch.experiment.errors import BadUse
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results.choice import Choice
 from polyarch.experiment.results.profile import source_of_costs
+from polyarch.experiment.results.structure import wiring
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.settings.resolve import MOST_OPERATIONS, Chosen, word
-from polyarch.report.choice.applications import application_answer
-from polyarch.report.wiring import wiring
+from polyarch.report.choice.advice import application_answer
 
 
 def rate_of(text: str) -> float:

@@ -11,6 +11,7 @@ from polyarch.api.background import Progress, performed, reporting
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results import targets
 from polyarch.experiment.settings import resolve
+from polyarch.experiment.settings.checks import one_line
 from polyarch.experiment.settings.options import Conditions
 from polyarch.own_systems.readers.detect import is_system
 
@@ -101,7 +102,7 @@ def break_(
     )  # fmt: skip
 
     def work(chosen: dict[str, Any]) -> Diagnosis:
-        with resolve.one_line():
+        with one_line():
             conditions = Conditions(on=chosen.get("on") or on or "local", seed=seed)
             question = resolve.question(target, None, conditions, parameters)
             asked.check(question, examined=True)

@@ -13,7 +13,7 @@ from polyarch.core.durations import parse_duration
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.interrupts import naming_the_schedule
 from polyarch.experiment.results import outputs
-from polyarch.experiment.settings.options import integer
+from polyarch.experiment.settings.checks import integer
 from polyarch.experiment.settings.paths import check_file, check_folder
 from polyarch.runtimes.hints import say
 

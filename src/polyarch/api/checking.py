@@ -11,7 +11,7 @@ from polyarch.api.background import Progress
 from polyarch.api.check_options import SearchOptions, SimulationOptions, say_unrecorded, seconds_of, writing
 from polyarch.checking import settings
 from polyarch.checking.loop import examples, search
-from polyarch.checking.loop.search import CheckRecord, Replay
+from polyarch.checking.loop.records import CheckRecord, Replay
 from polyarch.checking.loop.tally import Tally
 from polyarch.checking.simulated.schedule import Setting
 from polyarch.checking.strategies.exhaustive.exhaustive import Enumeration, exhaust
@@ -26,12 +26,12 @@ from polyarch.experiment.results import outputs
 from polyarch.experiment.results.base import shown
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.settings import resolve
+from polyarch.experiment.settings.checks import integer, one_line
 from polyarch.experiment.settings.fault_kinds import words_of
-from polyarch.experiment.settings.options import Conditions, integer
+from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.settings.options import workers as parse_workers
 from polyarch.experiment.settings.paths import check_file, check_readable
 from polyarch.experiment.settings.reserved import RESERVED
-from polyarch.experiment.settings.resolve import one_line
 from polyarch.runtimes.hints import say
 
 if TYPE_CHECKING:

@@ -27,9 +27,10 @@ from polyarch.experiment.results.choice import Choice
 from polyarch.experiment.results.profile import source_of_costs
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.applications import described_job
-from polyarch.experiment.settings.options import Conditions, integer
+from polyarch.experiment.settings.checks import integer, one_line
+from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.settings.options import workers as parse_workers
-from polyarch.experiment.settings.resolve import Chosen, one_line
+from polyarch.experiment.settings.resolve import Chosen
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.workers.pool import spread_over
 from polyarch.own_systems.readers.detect import is_system

@@ -32,10 +32,10 @@ from polyarch.experiment.recording.format import command_line
 from polyarch.experiment.results import outputs, targets
 from polyarch.experiment.results.run import Comparison
 from polyarch.experiment.settings import resolve
-from polyarch.experiment.settings.options import Conditions, integer
+from polyarch.experiment.settings.checks import integer, one_line
+from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.settings.options import workers as parse_workers
 from polyarch.experiment.settings.paths import check_file
-from polyarch.experiment.settings.resolve import one_line
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.workers.pool import spread_over
 from polyarch.own_systems.readers.detect import is_system

@@ -27,6 +27,7 @@ from polyarch.diagnosis.lab.load.users import Scripted
 from polyarch.experiment.results import outputs
 from polyarch.experiment.results.files import refuse_foreign, write_file
 from polyarch.experiment.settings import resolve
+from polyarch.experiment.settings.checks import one_line
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.settings import FILE, read_settings
@@ -110,7 +111,7 @@ def draft_from_use(
     system, file = files_of_a_draft(system, output)
 
     def work(chosen: dict[str, str]) -> Drafted:
-        with resolve.one_line():
+        with one_line():
             conditions = Conditions(on=cast("Any", chosen.get("on") or on or "local"))
             question = resolve.question(str(system), None, conditions, parameters)
             _ = cast("Requests", question.job).secrets

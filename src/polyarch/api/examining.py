@@ -22,6 +22,7 @@ from polyarch.diagnosis.checks.architectures.examination import ALL
 from polyarch.diagnosis.checks.architectures.move import all_moves
 from polyarch.diagnosis.checks.repairs import repaired
 from polyarch.diagnosis.engine.copies import MOST
+from polyarch.diagnosis.engine.scope import Scope
 from polyarch.diagnosis.findings.baseline import judged, read_baseline, unmeasured
 from polyarch.diagnosis.findings.gate import gated, without_ignored_gaps
 from polyarch.diagnosis.findings.of_outages import REPLACE
@@ -29,7 +30,7 @@ from polyarch.diagnosis.findings.record import Costs, Diagnosis, Fix
 from polyarch.diagnosis.findings.remedies.fix import remedies, with_results
 from polyarch.diagnosis.oracle.aims import RACE, parse_call
 from polyarch.diagnosis.oracle.ways import USUAL, WAYS
-from polyarch.diagnosis.outages.diagnose import Scope, SessionError, diagnose
+from polyarch.diagnosis.outages.diagnose import diagnose
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results import outputs
 from polyarch.experiment.results.base import shown
@@ -43,6 +44,7 @@ from polyarch.own_systems.system import OwnSystem
 from polyarch.own_systems.workload.job import Requests
 from polyarch.report.own_system.for_ci import junit_xml, markdown
 from polyarch.report.own_system.sarif import sarif_json
+from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.hints import say
 from polyarch.runtimes.supervise.scratch import scratch_folder
 

@@ -16,7 +16,7 @@ from polyarch.diagnosis.lab.journeys.exploring import explore_the_copy
 from polyarch.diagnosis.lab.journeys.safety import protect_real_data
 from polyarch.diagnosis.lab.journeys.watching import Watcher
 from polyarch.diagnosis.lab.load.first_aid import MIGRATE, error_since, logs_of
-from polyarch.experiment.settings import resolve
+from polyarch.experiment.settings.checks import one_line
 from polyarch.experiment.trial.spec import Question
 from polyarch.own_systems.exploring.explorer import Exploration, logins_in
 from polyarch.own_systems.exploring.values import is_invented
@@ -59,7 +59,7 @@ class Exploring(Showing):
         self.exploration = Exploration()
         self.script: Script | None = None
         """The journey that ``run`` has made; None if no request has worked."""
-        with resolve.one_line():
+        with one_line():
             logins_in(cast("OwnSystem", question.architecture).description)
 
     @property

@@ -10,12 +10,13 @@ from polyarch.api.comparing import compare
 from polyarch.api.own_system import in_a_sandbox
 from polyarch.core.job import Job
 from polyarch.core.system import Architecture
-from polyarch.diagnosis.outages.diagnose import Diagnosis, diagnose
+from polyarch.diagnosis.findings.record import Diagnosis
+from polyarch.diagnosis.outages.diagnose import diagnose
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.run import RunRecord
 from polyarch.experiment.settings import resolve
+from polyarch.experiment.settings.checks import one_line
 from polyarch.experiment.settings.options import Conditions
-from polyarch.experiment.settings.resolve import one_line
 from polyarch.experiment.trial.trial import run as _run
 from polyarch.own_systems.readers.detect import described, is_compose_file, is_system
 from polyarch.own_systems.system import OwnSystem, settled

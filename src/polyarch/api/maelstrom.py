@@ -28,11 +28,11 @@ from polyarch.checking.foreign.program import Program
 from polyarch.checking.foreign.records import MaelstromTest, ProgramCheck, ProgramReplay
 from polyarch.checking.foreign.strategies import Planner
 from polyarch.checking.foreign.tracer.process import obstacle
-from polyarch.checking.foreign.workloads import WORKLOADS as WORKLOADS
+from polyarch.checking.foreign.workloads import WORKLOADS
 from polyarch.checking.foreign.workloads.base import Workload
 from polyarch.checking.foreign.workloads.lin_kv import KvClient
-from polyarch.checking.loop import search
 from polyarch.checking.loop.driver import Budget, Loop
+from polyarch.checking.loop.records import Example
 from polyarch.checking.simulated.schedule import Setting
 from polyarch.checking.strategies.presets import check_strategies
 from polyarch.core import Job
@@ -44,10 +44,10 @@ from polyarch.experiment.recording.format import Recording, command_line
 from polyarch.experiment.results import outputs
 from polyarch.experiment.results.run import RunRecord
 from polyarch.experiment.settings import resolve
+from polyarch.experiment.settings.checks import integer, one_line
 from polyarch.experiment.settings.fault_kinds import fault_kinds, words_of
-from polyarch.experiment.settings.options import Conditions, integer
+from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.settings.paths import check_file, check_folder, check_readable
-from polyarch.experiment.settings.resolve import one_line
 from polyarch.report.checking.programs import real_time_warning
 from polyarch.report.counterexample.closing_sentence import headlined
 from polyarch.runtimes.hints import say
@@ -172,7 +172,7 @@ def _check_record(record: str | Path | None, real_time: str) -> None:
         raise BadUse(f"--record needs virtual time ({real_time}); use --report")
 
 
-def _recording(file: str | None, example: search.Example, made: checking.Made) -> Recording:
+def _recording(file: str | None, example: Example, made: checking.Made) -> Recording:
     """The recording of a schedule, with the command that repeats it."""
     run = headlined(example, made)
     again = f"polyarch replay {shlex.quote(file or 'FILE')} -- {made[0].program}"

@@ -43,6 +43,7 @@ from polyarch.experiment.results import outputs
 from polyarch.experiment.results.choice import Choice
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.settings import resolve
+from polyarch.experiment.settings.checks import one_line
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.trial.spec import Question
 from polyarch.own_systems.readers.detect import is_compose_file
@@ -127,7 +128,7 @@ def check_needs(
         for t in ([expect] if isinstance(expect, str) else expect)
     ]
     others = {name: value for name, value in parameters.items() if name not in _OF_THE_SYSTEM}
-    with tempfile.TemporaryDirectory() as folder, resolve.one_line():
+    with tempfile.TemporaryDirectory() as folder, one_line():
         file = Path(folder, "application.yaml")
         file.write_text(_STAND_IN)
         needs_of(
@@ -156,13 +157,13 @@ def plan(
     others = {name: value for name, value in parameters.items() if name not in own}
     if use.resend:
         own["resend"] = use.resend
-    with resolve.one_line():
+    with one_line():
         logged = Counter(f"{line.method} {line.target}" for _, line in (arrivals(use.mix) if use.mix else ()))
     if use.mix and not logged:
         raise BadUse(f"--mix: {use.mix} has no line of an access log")
 
     def work(chosen: dict[str, Any]) -> Choice:
-        with resolve.one_line():
+        with one_line():
             conditions = Conditions(on=cast("Any", chosen.get("on") or use.on or "local"))
             question = resolve.question(target, None, conditions, own)
             job = cast("Requests", question.job)
@@ -352,7 +353,7 @@ def _unused(folder: Path, stem: str, suffix: str) -> Path:
 
 def _without_a_rewrite(file: Path, architectures: Any) -> tuple[Any, dict[str, int]]:
     """The architectures to search, unless the user has named some; and the parts to keep out of them."""
-    with resolve.one_line():
+    with one_line():
         job = cast("Any", resolve.job(file).kind)
         kinds = job.application.requests
         programs = {step.subject for kind in kinds for step in kind.steps if step.action == "compute"}

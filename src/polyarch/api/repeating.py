@@ -32,6 +32,7 @@ from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.stored import cached_finding, is_name_of_a_finding
 from polyarch.experiment.results.targets import Judged
 from polyarch.experiment.settings import resolve
+from polyarch.experiment.settings.checks import one_line
 from polyarch.experiment.settings.options import Conditions
 from polyarch.own_systems.invariants import ignored_in
 from polyarch.own_systems.readers.detect import is_system
@@ -53,7 +54,7 @@ def repeat_finding(given: Path, *own: str | Path, progress: Progress | None, **p
     if (saved.move in STAGES) != (since is not None):
         raise BadUse("--since must name the old version for a finding about an upgrade, and only for that")
     scope = _scope(saved, parameters.pop("traffic", ""))
-    with resolve.one_line():
+    with one_line():
         values = {
             name: kind(parameters.pop(name)) for name, kind in _CONDITIONS.items() if name in parameters
         }
@@ -62,7 +63,7 @@ def repeat_finding(given: Path, *own: str | Path, progress: Progress | None, **p
     ignored: list[str] = []
 
     def examined(tell: Progress | None, scope: Scope, apart: Collection[str]) -> Diagnosis:
-        with resolve.one_line():
+        with one_line():
             question = reporting([resolve.question(target, None, Conditions(**values), parameters)], tell)[0]
             job, root = (
                 cast("Requests", question.job),
@@ -112,7 +113,7 @@ def _opened(given: Path, own: Sequence[str | Path]) -> tuple[SavedFinding, str]:
     file = cached_finding(given.name) if is_cached else given
     if is_cached and not file.exists():
         raise BadUse(f"{given} is not in {file.parent}: use the longer command in the finding's report")
-    with resolve.one_line():
+    with one_line():
         saved = read_finding(file, is_cached=is_cached)
     folder = file.absolute().parent
     if not own and not (saved.system and (is_cached or folder.name == SECRETS.parent.name)):

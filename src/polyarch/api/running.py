@@ -23,16 +23,16 @@ from polyarch.experiment.results.profile import Profile
 from polyarch.experiment.results.run import RunRecord
 from polyarch.experiment.results.traced import Traced
 from polyarch.experiment.settings import resolve
+from polyarch.experiment.settings.checks import one_line
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.settings.paths import check_file
-from polyarch.experiment.settings.resolve import one_line
 from polyarch.experiment.trial.trial import Trial
 from polyarch.experiment.trial.trial import run as _run
 from polyarch.own_systems.readers.detect import is_system
 from polyarch.runtimes.hints import say
 
 if TYPE_CHECKING:
-    from polyarch.diagnosis.outages.diagnose import Costs, Diagnosis
+    from polyarch.diagnosis.findings.record import Costs, Diagnosis
     from polyarch.experiment.trial.spec import Question
 
 

@@ -13,7 +13,8 @@ from typing import Any, cast
 import msgspec
 from msgspec.structs import replace
 
-from polyarch.core.redaction import MASK, redacted, secrets_in
+from polyarch.core.known_secrets import MASK
+from polyarch.core.redaction import redacted, secrets_in
 from polyarch.core.suggestions import given_options, shell_line
 from polyarch.diagnosis.findings.damage import BYPASSED
 from polyarch.diagnosis.findings.record import Diagnosis, Finding

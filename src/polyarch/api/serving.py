@@ -16,6 +16,7 @@ from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results import outputs
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.settings import resolve
+from polyarch.experiment.settings.checks import one_line
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
@@ -34,7 +35,7 @@ def serve(
     architecture = project_file(architecture) or architecture
 
     def work(chosen: dict[str, str]) -> int:
-        with resolve.one_line():
+        with one_line():
             conditions = Conditions(**{**load, "on": load.get("on") or "local", **chosen})
             question = resolve.question(architecture, job, conditions, parameters)
         return performed(lambda _: _serve(question, port, conditions.duration, json), question.runtime, None)

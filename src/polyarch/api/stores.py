@@ -14,10 +14,10 @@ from polyarch.experiment.results import outputs
 from polyarch.experiment.results.base import shown
 from polyarch.experiment.results.stored import FINDING, STORE_CHECK, SYSTEM_CHECK, is_name_of_a_finding
 from polyarch.experiment.settings import resolve
+from polyarch.experiment.settings.checks import integer, one_line
 from polyarch.experiment.settings.fault_kinds import fault_kinds, words_of
-from polyarch.experiment.settings.options import Conditions, integer
+from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.settings.paths import check_file
-from polyarch.experiment.settings.resolve import one_line
 from polyarch.own_systems.readers.detect import is_system_file
 from polyarch.runtimes.faults.kinds import OF_PROGRAMS, USUAL_FOR_APPLICATIONS
 from polyarch.runtimes.hints import say

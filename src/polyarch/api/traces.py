@@ -9,7 +9,8 @@ from pathlib import Path
 from polyarch.experiment.results import outputs
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.traced import Traced
-from polyarch.experiment.settings.resolve import architecture, one_line
+from polyarch.experiment.settings.checks import one_line
+from polyarch.experiment.settings.resolve import architecture
 from polyarch.own_systems.readers.detect import is_system
 
 

@@ -10,7 +10,7 @@ from typing import cast
 from polyarch.api.examining import system_in
 from polyarch.core.printable import printable
 from polyarch.experiment.errors import BadUse
-from polyarch.experiment.settings.resolve import one_line
+from polyarch.experiment.settings.checks import one_line
 from polyarch.experiment.trial.spec import Question
 from polyarch.own_systems.spares import programs_in
 from polyarch.own_systems.system import OwnSystem

@@ -6,17 +6,18 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any, Literal
 
-from polyarch.checking.verify.history import MODELS, Verified
+from polyarch.checking.verify.history import Verified
 from polyarch.checking.verify.history import verify as _verify
 from polyarch.checking.verify.transactions import (
     VerifiedTransactions,
     is_of_transactions,
     verify_transactions,
 )
-from polyarch.core.job import Done
+from polyarch.core.outcomes import Done
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.settings.checks import integer, one_line
 from polyarch.experiment.settings.paths import check_readable
+from polyarch.jobs.consistency.histories import MODELS
 from polyarch.report.checking import histories  # noqa: F401  (its display, without those of all other records)
 
 

@@ -13,6 +13,7 @@ from cyclopts import Parameter as Option
 
 from polyarch.api import maelstrom as api
 from polyarch.api.stores import is_saved_finding
+from polyarch.checking.foreign.workloads import WORKLOADS
 from polyarch.checking.strategies.presets import NAMES
 from polyarch.cli import options
 from polyarch.cli.app import VERIFY
@@ -25,7 +26,7 @@ maelstrom = cyclopts.App(
 )
 
 Words = Annotated[str, Option(name="--words", show=False, allow_leading_hyphen=True)]
-Workload = Annotated[str, Option(name=("--workload", "-w"), help=f"One of {', '.join(api.WORKLOADS)}.")]
+Workload = Annotated[str, Option(name=("--workload", "-w"), help=f"One of {', '.join(WORKLOADS)}.")]
 Nodes = Annotated[int, Option(help="Number of nodes, named n0, n1, …")]
 On = Annotated[
     Literal["sim", "local"], Option(help="sim: virtual time; local: real time, without the tracer.")

@@ -9,19 +9,14 @@ from typing import Any, NoReturn
 
 import pytest
 
-from polyarch.checking.loop.examples import paths_of, with_classes
-from polyarch.checking.loop.search import (
-    CheckRecord,
-    Example,
-    check,
-    command,
-    load,
-    replay,
-)
+from polyarch.checking.loop.examples import command, load, paths_of, replay, with_classes
+from polyarch.checking.loop.records import CheckRecord, Example
+from polyarch.checking.loop.search import check
 from polyarch.checking.simulated.schedule import Setting
 from polyarch.core import Architecture, Job
 from polyarch.report.checking.exhaustive import escapes
-from polyarch.report.counterexample.story import diagram, tell
+from polyarch.report.counterexample.space_time import diagram
+from polyarch.report.counterexample.story import tell
 from polyarch.runtimes.faults.random_kinds import RANDOM_FAULTS
 from polyarch.runtimes.loading import ImportPath
 

@@ -42,9 +42,10 @@ from polyarch.core.expectations import Expect
 from polyarch.core.framed import Framed
 from polyarch.core.history import History, Invocation
 from polyarch.core.http import Http, Over, Request, Response, Web, get, post
-from polyarch.core.job import Done, Job, Measure, Operation, Visit
+from polyarch.core.job import Job, Measure, Operation, Visit
 from polyarch.core.messages import Reference, oneway, rpc
 from polyarch.core.node import Node
+from polyarch.core.outcomes import Done
 from polyarch.core.parameters import parameter
 from polyarch.core.picture import Cells, Picture
 from polyarch.core.pool import Pool

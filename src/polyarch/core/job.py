@@ -29,8 +29,7 @@ from polyarch.core.convergence import converged
 from polyarch.core.errors import MalformedRule
 from polyarch.core.expectations import Expect, raised_in, verdict_of
 from polyarch.core.history import history_of
-from polyarch.core.outcomes import Done as Done
-from polyarch.core.outcomes import Spellings
+from polyarch.core.outcomes import Done, Spellings
 from polyarch.core.parameters import Parameterised
 from polyarch.core.randomness import Random
 from polyarch.core.records import Record

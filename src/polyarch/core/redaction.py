@@ -14,8 +14,7 @@ from typing import Any, TypeVar, cast
 
 import msgspec
 
-from polyarch.core.known_secrets import MASK as MASK
-from polyarch.core.known_secrets import KnownSecrets, spellings
+from polyarch.core.known_secrets import MASK, KnownSecrets, spellings
 from polyarch.core.personal_secrets import HINTS, is_personal, numbers_in
 from polyarch.core.random_text import is_random, random_parts
 

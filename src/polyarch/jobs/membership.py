@@ -7,9 +7,10 @@ from typing import Any, Literal
 
 import msgspec
 
-from polyarch.core.job import Done, Job, Measure, Operation, Visit
+from polyarch.core.job import Job, Measure, Operation, Visit
 from polyarch.core.messages import rpc
 from polyarch.core.node import Node
+from polyarch.core.outcomes import Done
 from polyarch.core.parameters import parameter
 from polyarch.core.randomness import Random
 from polyarch.core.records import Record

@@ -22,7 +22,7 @@ from polyarch.core import (
     settle,
 )
 from polyarch.core.errors import Failure
-from polyarch.core.job import Done
+from polyarch.core.outcomes import Done
 
 NOTHING_LOST = "nothing that was answered is lost"
 

@@ -8,7 +8,8 @@ import re
 import msgspec
 
 from polyarch.own_systems.description import Description, Service, Volume
-from polyarch.own_systems.readers.images import NotInstalled, nginx_program
+from polyarch.own_systems.products.catalogue.nginx import nginx_program
+from polyarch.own_systems.products.programs import NotInstalled
 from polyarch.own_systems.readers.nginx import FOLDERS
 
 _PORT, _FOLDER = 8999, "/tmp/polyarch-cache"

@@ -7,7 +7,8 @@ import re
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from polyarch.core.redaction import MASK, is_secret, looks_random, redacted, remember
+from polyarch.core.known_secrets import MASK
+from polyarch.core.redaction import is_secret, looks_random, redacted, remember
 from polyarch.own_systems.description import Description
 from polyarch.own_systems.readers.located_yaml import Map, Place, load, place_of
 from polyarch.own_systems.readers.scripts import is_sql, may_be_sql

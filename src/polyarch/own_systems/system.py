@@ -38,7 +38,6 @@ from polyarch.own_systems.logs import log_folder
 from polyarch.own_systems.products import MAIL_CATCHERS
 from polyarch.own_systems.products.known import STORES
 from polyarch.own_systems.readers.detect import described
-from polyarch.own_systems.readers.detect import is_system as is_system
 from polyarch.own_systems.recognition import recognise, with_stores
 from polyarch.own_systems.sandbox.engine.consent import check_kinds
 from polyarch.own_systems.sandbox.messages import Started

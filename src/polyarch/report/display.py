@@ -13,7 +13,7 @@ from polyarch.choosing.studies.placement import Placed
 from polyarch.choosing.studies.scale import Scale
 from polyarch.choosing.studies.sweep import Sweep
 from polyarch.choosing.studies.transparency import Transparency
-from polyarch.diagnosis.outages.diagnose import Costs, Diagnosis
+from polyarch.diagnosis.findings.record import Costs, Diagnosis
 from polyarch.experiment.results.base import ResultRecord, page, parts, write
 from polyarch.experiment.results.choice import Choice
 from polyarch.experiment.results.profile import Profile

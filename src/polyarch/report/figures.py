@@ -15,17 +15,10 @@ from typing import Literal
 from polyarch.core import Measure, Verdict
 from polyarch.experiment.measure.rounds import leading
 from polyarch.experiment.results.backlog import Backlog, grows
-from polyarch.experiment.results.run import (
-    BlastRadius,
-    Churned,
-    Comparison,
-    Cost,
-    Host,
-    Latency,
-    RunRecord,
-    Spread,
-)
+from polyarch.experiment.results.latency import Latency
+from polyarch.experiment.results.run import BlastRadius, Churned, Comparison, Cost, RunRecord, Spread
 from polyarch.experiment.results.utilisation import MACHINE
+from polyarch.runtimes.base import Host
 from polyarch.runtimes.processors import BUSY
 
 

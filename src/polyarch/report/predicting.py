@@ -5,13 +5,14 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Sequence
 
-from polyarch.experiment.results.profile import Profile, default_costs
+from polyarch.experiment.results.profile import Profile
 from polyarch.experiment.results.run import Prediction, RunRecord
 from polyarch.experiment.results.traced import Traced
 from polyarch.experiment.results.utilisation import FULL, fullest
 from polyarch.report.document import Document, Grid
 from polyarch.report.figures import counted, number, percent, several
 from polyarch.report.limits import disturbances, limit_sentences, overhead_sentences
+from polyarch.runtimes.sim.costs import default_costs
 
 _FIGURES = {"capacity": "capacity", "p50": "median latency"}
 _WORK = {

@@ -6,9 +6,7 @@ import itertools
 from collections.abc import Mapping
 
 from polyarch.core.system import System
-from polyarch.experiment.results.structure import CLIENTS as CLIENTS
-from polyarch.experiment.results.structure import Wiring as Wiring
-from polyarch.experiment.results.structure import wiring as wiring
+from polyarch.experiment.results.structure import CLIENTS, Wiring, wiring
 
 
 def _label(name: str, system: System) -> str:

@@ -14,7 +14,8 @@ import pytest
 from polyarch.catalogue.architectures.peer_to_peer.hyparview import HyParView
 from polyarch.catalogue.blocks.shop.services import Orchestrator
 from polyarch.checking.loop.search import explore
-from polyarch.checking.simulated.execute import SIMULATOR, Result, perform
+from polyarch.checking.simulated.execute import SIMULATOR, perform
+from polyarch.checking.simulated.result import Result
 from polyarch.checking.simulated.schedule import RANDOM_FAULTS, PlannedVisit, Schedule, Setting, typed
 from polyarch.checking.strategies.timed_faults import draw
 from polyarch.core import Operation

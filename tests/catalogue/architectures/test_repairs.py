@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 import polyarch as pa
-from polyarch.catalogue.architectures.hybrid.swarm import SwarmPeer
+from polyarch.catalogue.architectures.hybrid.swarm.peer import SwarmPeer
 from polyarch.catalogue.architectures.peer_to_peer.scamp import Scamp
 from polyarch.catalogue.blocks.code import sandbox
 from polyarch.catalogue.blocks.stores.distributed_tables import DistributedTransaction

@@ -23,7 +23,8 @@ from polyarch.catalogue.architectures.agreement.raft.safeguards import Safeguard
 from polyarch.catalogue.architectures.agreement.two_phase_commit import TwoPhaseCommit
 from polyarch.catalogue.architectures.data.sharded import Sharded
 from polyarch.catalogue.blocks.stores.safeguards import Guarded
-from polyarch.checking.loop.search import check, load, remake, replay
+from polyarch.checking.loop.examples import load, remake, replay
+from polyarch.checking.loop.search import check
 from polyarch.checking.simulated.schedule import Setting
 from polyarch.core import Job, System
 from polyarch.core.system import NO_EXCEPTION

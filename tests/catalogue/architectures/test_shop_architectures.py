@@ -37,7 +37,7 @@ from polyarch.core import (
     settle,
 )
 from polyarch.core.control import Experimenter
-from polyarch.core.job import Done
+from polyarch.core.outcomes import Done
 from polyarch.jobs.shop import Cancelled, NotFound, OutOfStock, Shop, ShopJob, Taken
 from polyarch.jobs.shop_books import Books, Line, Order, Payment, Product, Reservation, Shipment, amounts
 from polyarch.runtimes.sim.session import SimSession

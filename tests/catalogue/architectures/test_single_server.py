@@ -10,7 +10,8 @@ from surviving import survived
 from polyarch.catalogue.architectures.client_server.single_server import Server, SingleServer
 from polyarch.catalogue.blocks.stores.at_most_once import RequestId, SessionLost
 from polyarch.catalogue.blocks.stores.values import Values
-from polyarch.checking.simulated.execute import Result, perform
+from polyarch.checking.simulated.execute import perform
+from polyarch.checking.simulated.result import Result
 from polyarch.checking.simulated.schedule import Setting
 from polyarch.checking.strategies.timed_faults import draw
 from polyarch.core import Job, Refused, System, Timeout, rpc, settle

@@ -16,7 +16,8 @@ from polyarch.catalogue.architectures.agreement.two_phase_commit import (
 )
 from polyarch.catalogue.architectures.agreement.two_phase_commit.locks import Died, Locks
 from polyarch.catalogue.blocks.stores.accounts import UNOPENED, Aborted
-from polyarch.checking.simulated.execute import Result, perform
+from polyarch.checking.simulated.execute import perform
+from polyarch.checking.simulated.result import Result
 from polyarch.checking.simulated.schedule import Setting
 from polyarch.checking.strategies.timed_faults import draw
 from polyarch.core import Refused, System, Timeout, settle

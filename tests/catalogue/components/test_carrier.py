@@ -8,13 +8,14 @@ from typing import Any
 import pytest
 from asyncpg.exceptions import ConnectionDoesNotExistError
 
-from polyarch.catalogue.components.nats import NatsQueue, NatsServer
+from polyarch.catalogue.components.nats import NatsQueue
+from polyarch.catalogue.components.nats_server import NatsServer
 from polyarch.catalogue.components.postgres_tables import connect
 from polyarch.catalogue.components.postgresql import PostgresServer
 from polyarch.core.errors import Failure
 from polyarch.core.records import Record
 from polyarch.runtimes.links.carrier import Carrier
-from polyarch.runtimes.links.wires import Rule
+from polyarch.runtimes.links.rules import Rule
 
 pytestmark = pytest.mark.local
 

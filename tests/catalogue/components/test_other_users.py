@@ -17,7 +17,8 @@ import psutil
 import pytest
 
 from polyarch.catalogue.components.caddy import CaddyServer
-from polyarch.catalogue.components.nats import NatsQueue, NatsServer
+from polyarch.catalogue.components.nats import NatsQueue
+from polyarch.catalogue.components.nats_server import NatsServer
 from polyarch.catalogue.components.postgres_tables import PostgresTables, connect
 from polyarch.catalogue.components.postgresql import NOBODY, PostgresServer
 from polyarch.catalogue.components.transport_switch import TransportSwitchServer

@@ -13,7 +13,8 @@ from typing import Any
 import pytest
 from trampoline import drive
 
-from polyarch.catalogue.components.nats import NatsQueue, NatsServer
+from polyarch.catalogue.components.nats import NatsQueue
+from polyarch.catalogue.components.nats_server import NatsServer
 from polyarch.catalogue.components.redis import RedisQueue, RedisServer
 from polyarch.core.errors import BadArguments, Timeout, Unreachable
 from polyarch.core.records import Record

@@ -18,9 +18,10 @@ import pytest
 from labs import SERVER, Here, ask, script, service
 
 from polyarch.own_systems.description import Volume
-from polyarch.own_systems.sandbox.client import Lab, Rule
+from polyarch.own_systems.sandbox.client import Lab
 from polyarch.own_systems.sandbox.processes import ALONE
 from polyarch.runtimes.component import ComponentError
+from polyarch.runtimes.links.rules import Rule
 
 pytestmark = pytest.mark.local
 

@@ -9,8 +9,8 @@ import pytest
 from labs import Here, ask, service
 
 from polyarch.own_systems.description import Service, Volume
-from polyarch.own_systems.sandbox.client import Rule
 from polyarch.own_systems.sandbox.shared_network import rewritten
+from polyarch.runtimes.links.rules import Rule
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,8 @@ import pytest
 
 from polyarch.core.randomness import Random
 from polyarch.own_systems.description import Note
-from polyarch.own_systems.workload.formats.sources import arrivals, requests, template
+from polyarch.own_systems.workload.formats.har_and_logs import arrivals
+from polyarch.own_systems.workload.formats.sources import requests, template
 
 
 def made(text: str, seed: int = 1, load: str = "a") -> str:

@@ -14,7 +14,7 @@ import pytest
 import yaml
 
 import polyarch as pa
-from polyarch.diagnosis.outages.diagnose import Diagnosis, Part
+from polyarch.diagnosis.findings.record import Diagnosis, Part
 from polyarch.experiment.results.run import BlastRadius, load
 
 COMPOSE = """

@@ -15,7 +15,8 @@ from typing import Any, Literal, cast
 from polyarch.catalogue.blocks.ports.queue import Queue
 from polyarch.catalogue.blocks.ports.table_queue import DeclaredQueue
 from polyarch.catalogue.blocks.ports.tables import DeclaredTables, Tables, Transaction
-from polyarch.catalogue.blocks.stores.distributed_tables import Decision, DistributedTables, copy_of
+from polyarch.catalogue.blocks.stores.distributed_tables import Decision, DistributedTables
+from polyarch.catalogue.blocks.stores.row_copies import copy_of
 from polyarch.catalogue.blocks.traffic.connections import Connections
 from polyarch.catalogue.blocks.traffic.switch import Policy, Switch
 from polyarch.catalogue.components.simulated_driver import Driver, cost_in

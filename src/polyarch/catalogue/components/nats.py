@@ -21,7 +21,6 @@ from nats.js.api import AckPolicy, ConsumerConfig, StreamConfig
 from nats.js.errors import BadRequestError
 
 from polyarch.catalogue.blocks.ports.queue import Delivery, M, Queue
-from polyarch.catalogue.components.nats_server import NatsServer as NatsServer
 from polyarch.core import BadArguments, Record, Timeout, Unreachable
 from polyarch.runtimes.links.traffic import OnTraffic, SocketMeter
 from polyarch.runtimes.supervise.ports import HOST

@@ -30,11 +30,12 @@ from polyarch.checking.foreign.records import Account, Line, MaelstromTest, Prog
 from polyarch.checking.foreign.schedules import among_nodes
 from polyarch.checking.foreign.strategies import TIMED, Planner
 from polyarch.checking.loop import examples, search
-from polyarch.checking.loop.search import Example
+from polyarch.checking.loop.records import Example
 from polyarch.checking.loop.tally import Tally, summary
 from polyarch.checking.loop.target import Batch, Searched
 from polyarch.checking.shrinking.shrink import ScheduleReducer
-from polyarch.checking.simulated.execute import SIMULATOR, Result, perform
+from polyarch.checking.simulated.execute import SIMULATOR, perform
+from polyarch.checking.simulated.result import Result
 from polyarch.checking.simulated.schedule import Schedule, typed
 from polyarch.core import Job, Verdict
 from polyarch.experiment.results.run import by_kind
@@ -315,13 +316,13 @@ class _ProgramReducer(ScheduleReducer):
 
 def _saved(run: Performance, folder: Path) -> str | None:
     with contextlib.suppress(OSError):
-        return str(search.save(examples.example_of(run.failure(), run.result.given.seed, run.made), folder))
+        return str(examples.save(examples.example_of(run.failure(), run.result.given.seed, run.made), folder))
     return None
 
 
 def load(file: Path) -> Example:
     """Read a saved schedule; ``ValueError`` if it is invalid, or of a later simulator."""
-    example = search.load(file)
+    example = examples.load(file)
     examples.check_revision(example)
     return msgspec.structs.replace(example, simulator=max(example.simulator, _UNSTATED))
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Any, Literal
 
-from polyarch.checking.loop.search import CheckRecord, Replay
+from polyarch.checking.loop.records import CheckRecord, Replay
 from polyarch.core import Done, Record, Verdict
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.run import Operations, exit_code

@@ -12,7 +12,8 @@ import msgspec
 
 from polyarch.checking.loop import saved
 from polyarch.checking.loop.records import Example, hash_of
-from polyarch.checking.simulated.execute import SIMULATOR, Result, perform
+from polyarch.checking.simulated.execute import SIMULATOR, perform
+from polyarch.checking.simulated.result import Result
 from polyarch.checking.simulated.schedule import Schedule, typed
 from polyarch.core import Architecture, Done, Job
 from polyarch.core.system import NO_EXCEPTION

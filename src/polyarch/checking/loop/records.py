@@ -12,7 +12,7 @@ from polyarch.checking.diagnostics.shared_state.escapes import Escape
 from polyarch.checking.diagnostics.unused import Misnamed
 from polyarch.checking.loop.exit_codes import exit_code
 from polyarch.checking.loop.tally import PerhapsStuck, Timer, Waived
-from polyarch.checking.simulated.execute import Result, Violation
+from polyarch.checking.simulated.result import Result, Violation
 from polyarch.checking.simulated.schedule import Schedule
 from polyarch.core import Record
 from polyarch.experiment.results.base import ResultRecord

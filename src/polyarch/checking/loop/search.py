@@ -16,32 +16,27 @@ from polyarch.checking.diagnostics.shared_state.separation import judged
 from polyarch.checking.diagnostics.unused import unused
 from polyarch.checking.loop import garbage
 from polyarch.checking.loop.driver import Budget, Loop
-from polyarch.checking.loop.examples import command as command
-from polyarch.checking.loop.examples import example_of, portable
-from polyarch.checking.loop.examples import load as load
-from polyarch.checking.loop.examples import recorded as recorded
-from polyarch.checking.loop.examples import remake as remake
-from polyarch.checking.loop.examples import replay as replay
-from polyarch.checking.loop.examples import save as save
-from polyarch.checking.loop.records import CheckRecord as CheckRecord
-from polyarch.checking.loop.records import Example as Example
-from polyarch.checking.loop.records import FoundViolation
-from polyarch.checking.loop.records import Replay as Replay
+from polyarch.checking.loop.examples import (
+    example_of,
+    portable,
+    save,
+)
+from polyarch.checking.loop.records import CheckRecord, Example, FoundViolation
 from polyarch.checking.loop.stopwatch import TooSlow, limited
 from polyarch.checking.loop.tally import Tally, Tried, summary
 from polyarch.checking.loop.target import Batch, P, R, Searched, T, Target
 from polyarch.checking.shrinking.shrink import ScheduleReducer
-from polyarch.checking.simulated.execute import Result
+from polyarch.checking.simulated.result import Result
 from polyarch.checking.simulated.schedule import Schedule, Setting, not_tolerated
 from polyarch.checking.strategies.presets import (
     attempt,
-    clients_crash,
     decides_once,
     periods_for,
     size_for,
     sizes_for,
     strategy_of,
 )
+from polyarch.checking.strategies.support.client_crashes import clients_crash
 from polyarch.checking.strategies.support.probes import endings
 from polyarch.checking.strategies.support.profile import routine
 from polyarch.core import Architecture, Job

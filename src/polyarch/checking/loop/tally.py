@@ -12,10 +12,9 @@ from msgspec.structs import replace
 from polyarch.checking.diagnostics.coverage import Watch
 from polyarch.checking.diagnostics.shared_state.escapes import Escape
 from polyarch.checking.diagnostics.shared_state.memory import Origin
-from polyarch.checking.simulated.execute import Result
 from polyarch.checking.simulated.given import kinds_for_user
 from polyarch.checking.simulated.moments import implied, lasting
-from polyarch.checking.simulated.result import Doubt
+from polyarch.checking.simulated.result import Doubt, Result
 from polyarch.checking.simulated.schedule import Schedule, Setting
 from polyarch.core import Record
 from polyarch.experiment.results.run import Operations, by_kind, never

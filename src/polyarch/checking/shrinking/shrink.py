@@ -17,8 +17,9 @@ from polyarch.checking.shrinking.gaps import lengths, long_gaps, shortened
 from polyarch.checking.shrinking.narrowing import fewer_reads, new_subjects, without
 from polyarch.checking.shrinking.preludes import preludes
 from polyarch.checking.shrinking.reducer import Reducer
-from polyarch.checking.simulated.execute import BUSY, STUCK, Result, perform
+from polyarch.checking.simulated.execute import BUSY, STUCK, perform
 from polyarch.checking.simulated.moments import is_of_one_message, moment_of
+from polyarch.checking.simulated.result import Result
 from polyarch.checking.simulated.schedule import Schedule
 from polyarch.checking.simulated.subjects import probes_of
 from polyarch.core import Architecture, Job

@@ -28,8 +28,7 @@ from polyarch.checking.simulated.moments import (
     meddled,
     moment_of,
 )
-from polyarch.checking.simulated.result import Result as Result
-from polyarch.checking.simulated.result import Violation as Violation
+from polyarch.checking.simulated.result import Result, Violation
 from polyarch.checking.simulated.revisions import Since
 from polyarch.checking.simulated.schedule import PlannedVisit, Schedule
 from polyarch.checking.simulated.script import Plan, Script

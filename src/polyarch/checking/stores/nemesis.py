@@ -12,11 +12,12 @@ from typing import Any
 from polyarch.checking.stores.records import Fault, Kind, Shape
 from polyarch.checking.stores.site import Site
 from polyarch.checking.stores.subject import Subject
-from polyarch.own_systems.sandbox.messages import PowerCut, Rule
+from polyarch.own_systems.sandbox.messages import PowerCut
 from polyarch.runtimes.component import ComponentError
 from polyarch.runtimes.faults import spec
 from polyarch.runtimes.faults.kinds import FAULTS, USUAL_FOR_STORES
 from polyarch.runtimes.faults.programs import amount_of, parse_all
+from polyarch.runtimes.links.rules import Rule
 
 KINDS: tuple[Kind, ...] = USUAL_FOR_STORES
 

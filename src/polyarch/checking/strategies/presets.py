@@ -11,8 +11,9 @@ import functools
 from collections.abc import Callable
 from typing import NamedTuple
 
-from polyarch.checking.simulated.execute import Performance, Result, perform
+from polyarch.checking.simulated.execute import Performance, perform
 from polyarch.checking.simulated.moments import LASTING
+from polyarch.checking.simulated.result import Result
 from polyarch.checking.simulated.schedule import Routine, Setting
 from polyarch.checking.strategies.hold_and_release.first_decision import FirstDecision
 from polyarch.checking.strategies.hold_and_release.preemption import Preemption
@@ -20,7 +21,6 @@ from polyarch.checking.strategies.hold_and_release.stale_copies import StaleCopi
 from polyarch.checking.strategies.hold_and_release.stale_leader import StaleLeader
 from polyarch.checking.strategies.long_waits.expiries import Expiries
 from polyarch.checking.strategies.long_waits.idle import idle, lengths_of
-from polyarch.checking.strategies.support.client_crashes import clients_crash as clients_crash
 from polyarch.checking.strategies.support.probes import probes_for
 from polyarch.checking.strategies.support.profile import routine
 from polyarch.checking.strategies.support.strategy import Options, Strategy

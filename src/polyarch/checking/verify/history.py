@@ -17,10 +17,7 @@ import msgspec
 from polyarch.core.limits import HISTORY
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.jobs.consistency.calls import Call
-from polyarch.jobs.consistency.histories import (
-    MODELS as MODELS,  # re-exported, because users choose one of them
-)
-from polyarch.jobs.consistency.histories import History, read_history
+from polyarch.jobs.consistency.histories import MODELS, History, read_history
 from polyarch.jobs.consistency.linearizability import Outcome, check, explain
 
 

@@ -25,7 +25,8 @@ from polyarch.experiment.load.generator import USUAL
 from polyarch.experiment.probes.timing import Pace
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.applications import candidates_for, described_job, outage_load
-from polyarch.experiment.settings.options import Conditions, integer
+from polyarch.experiment.settings.checks import integer
+from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.settings.reserved import RESERVED
 from polyarch.experiment.settings.resolve import Chosen, word
 from polyarch.experiment.trial.spec import Question

@@ -31,9 +31,10 @@ from polyarch.experiment.probes.saturation import Effort, Saturated, at_saturati
 from polyarch.experiment.results.backlog import Backlog
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.environment import Environment, environment
+from polyarch.experiment.results.latency import Latency
 from polyarch.experiment.results.limits import Capacity, Limit
 from polyarch.experiment.results.profile import source_of_costs
-from polyarch.experiment.results.run import Cost, Latency, Operations, Prediction, Spread, placement
+from polyarch.experiment.results.run import Cost, Operations, Prediction, Spread, placement
 from polyarch.experiment.results.targets import Judged, decided
 from polyarch.experiment.results.utilisation import FULL, Utilisation, averaged, fullest
 from polyarch.experiment.trial.aggregate import backlog_in, cost_of, latency_of, outcomes_of

@@ -10,7 +10,7 @@ from collections.abc import Collection, Sequence
 import msgspec
 
 from polyarch.core.control import Experimenter
-from polyarch.core.job import Done
+from polyarch.core.outcomes import Done
 from polyarch.experiment.load.generator import Load, LoadClient, LoadResult
 from polyarch.experiment.probes.outage import Outage, card_of
 from polyarch.experiment.probes.timing import LONGEST, Pace

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from polyarch.core.placement import Placement
 from polyarch.diagnosis.capacity.limits import loading
 from polyarch.diagnosis.capacity.limits.figures import capacity_in, delay_of, median_in, throughput_in
-from polyarch.diagnosis.capacity.limits.loading import warm_up as warm_up
+from polyarch.diagnosis.capacity.limits.loading import warm_up
 from polyarch.diagnosis.capacity.limits.naming import spans_of
 from polyarch.diagnosis.capacity.limits.survey import Survey, doubled, survey
 from polyarch.diagnosis.lab.subject import Subject

@@ -14,7 +14,7 @@ from polyarch.diagnosis.oracle.outages import Observed
 from polyarch.diagnosis.oracle.usual.reach import Reach
 from polyarch.diagnosis.oracle.ways import REFUSALS, USUAL, WAYS
 from polyarch.own_systems.stand_ins.records import OutsideHost
-from polyarch.runtimes.links.call_names import may_write
+from polyarch.runtimes.links.protocols.names import may_write
 
 _WAYS = ("crash", "pause", *REFUSALS)
 _ADVICE = {

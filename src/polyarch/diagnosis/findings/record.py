@@ -15,7 +15,6 @@ from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.run import BlastRadius, RunRecord, worst
 from polyarch.experiment.results.stored import DIAGNOSIS, Format
 from polyarch.experiment.results.targets import Judged, decided
-from polyarch.own_systems.workload.job import CONFIRMED as CONFIRMED
 
 Kind = Literal["lost", "twice", "race", "partial", "stuck", "down", "slow", "risk"]
 KINDS: tuple[Kind, ...] = get_args(Kind)

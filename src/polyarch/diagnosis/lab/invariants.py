@@ -19,7 +19,8 @@ from polyarch.core.redaction import redacted_data, redacted_field
 from polyarch.diagnosis.findings.of_outages import Repeat
 from polyarch.diagnosis.findings.record import INVARIANT, Diagnosis, Finding
 from polyarch.diagnosis.lab.project_lock import turn
-from polyarch.diagnosis.lab.stores import Stores, counted
+from polyarch.diagnosis.lab.stores import Stores
+from polyarch.diagnosis.oracle.outages import counted
 from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.feeds.sql import Sql
 from polyarch.own_systems.invariants import URL, Invariant, invariants_in, port_variable

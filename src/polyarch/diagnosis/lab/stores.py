@@ -12,9 +12,7 @@ from pathlib import Path
 from polyarch.diagnosis.lab.subject import Subject
 from polyarch.diagnosis.oracle.checkers.losses import family_of, loss_at, shown_name
 from polyarch.diagnosis.oracle.key_names import queue_name
-from polyarch.diagnosis.oracle.outages import Loss as Loss
-from polyarch.diagnosis.oracle.outages import counted as counted
-from polyarch.diagnosis.oracle.outages import held as held
+from polyarch.diagnosis.oracle.outages import Loss
 from polyarch.diagnosis.oracle.usual.facts import Place
 from polyarch.own_systems.feeds.feed import Feed
 from polyarch.own_systems.feeds.known import FEEDS
@@ -23,7 +21,7 @@ from polyarch.own_systems.invariants import ignored_in
 from polyarch.own_systems.products.configuration import Login, logins
 from polyarch.own_systems.products.known import STORES
 from polyarch.own_systems.products.ports import ports_when_up
-from polyarch.own_systems.products.product import Contents as Contents
+from polyarch.own_systems.products.product import Contents
 from polyarch.own_systems.system import as_started
 from polyarch.own_systems.workload.statuses import words_of
 from polyarch.runtimes.component import ComponentError

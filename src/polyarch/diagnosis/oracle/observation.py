@@ -20,8 +20,8 @@ from polyarch.diagnosis.oracle.aims import (
 from polyarch.diagnosis.oracle.outages import Observed
 from polyarch.own_systems.feeds.feed import Change
 from polyarch.own_systems.sandbox.operations import Connection
-from polyarch.runtimes.links.call_names import may_write
 from polyarch.runtimes.links.ledger import Exchange
+from polyarch.runtimes.links.protocols.names import may_write
 
 
 class Http(Record, frozen=True, omit_defaults=True):

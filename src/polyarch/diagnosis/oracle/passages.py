@@ -14,7 +14,7 @@ from polyarch.diagnosis.oracle.observation import Answer, Context, Observation, 
 from polyarch.diagnosis.oracle.usual.facts import TIME, Fact, Kind, facts_of
 from polyarch.diagnosis.oracle.usual.requests import Usual
 from polyarch.own_systems.feeds.feed import Change, net
-from polyarch.runtimes.links.call_names import MAIL, may_write
+from polyarch.runtimes.links.protocols.names import MAIL, may_write
 
 WINDOW = 6.0
 """Seconds in which each tick of a quick timer is seen.  Many run every five."""

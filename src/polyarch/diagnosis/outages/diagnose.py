@@ -21,12 +21,10 @@ from polyarch.diagnosis.engine.copies import MOST, Share, Topic, affordable, sha
 from polyarch.diagnosis.engine.experiment import Experiment
 from polyarch.diagnosis.engine.journey_copies import for_a_further_copy
 from polyarch.diagnosis.engine.queue import Engine
-from polyarch.diagnosis.engine.scope import Scope as Scope
+from polyarch.diagnosis.engine.scope import Scope
 from polyarch.diagnosis.findings.of_outages import Findings
 from polyarch.diagnosis.findings.outside import Outside
-from polyarch.diagnosis.findings.record import Costs as Costs
-from polyarch.diagnosis.findings.record import Diagnosis as Diagnosis
-from polyarch.diagnosis.findings.record import Part as Part
+from polyarch.diagnosis.findings.record import Costs, Diagnosis
 from polyarch.diagnosis.lab.invariants import Invariants
 from polyarch.diagnosis.lab.journeys.safety import way_out
 from polyarch.diagnosis.lab.load.users import Scripted, Users
@@ -52,7 +50,6 @@ from polyarch.experiment.trial.trial import Trial
 from polyarch.experiment.workers.pool import can_fork, cores
 from polyarch.own_systems.stand_ins.records import attempts_in
 from polyarch.own_systems.workload.hindered import refuse_a_hindered_load
-from polyarch.runtimes.base import SessionError as SessionError
 
 _BRIEF, _LONG = 7.0, 25.0
 """Seconds that an experiment is expected to take; the second value: if it waits for timeouts."""

@@ -15,8 +15,7 @@ from msgspec.structs import replace
 from polyarch.core import Verdict
 from polyarch.diagnosis.findings.of_outages import Findings
 from polyarch.diagnosis.findings.record import Diagnosis, Finding
-from polyarch.diagnosis.lab.stores import counted
-from polyarch.diagnosis.oracle.outages import Observed
+from polyarch.diagnosis.oracle.outages import Observed, counted
 from polyarch.diagnosis.oracle.ways import POWER
 
 SURVIVES = "confirmed data survives a power cut"

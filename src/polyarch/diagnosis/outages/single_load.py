@@ -19,10 +19,11 @@ from polyarch.diagnosis.lab.load.users import Scripted
 from polyarch.diagnosis.lab.runner.changes import Unreadable
 from polyarch.diagnosis.lab.runner.learning import IDLE, Learner, names_a_write
 from polyarch.diagnosis.lab.runner.visits import Visitor
-from polyarch.diagnosis.lab.stores import Stores, counted
+from polyarch.diagnosis.lab.stores import Stores
 from polyarch.diagnosis.lab.subject import Subject, awaited
 from polyarch.diagnosis.oracle.call_records import PROMISED, Gap
 from polyarch.diagnosis.oracle.checkers.verdicts import verdict_on
+from polyarch.diagnosis.oracle.outages import counted
 from polyarch.diagnosis.outages.runner.late_work import LONGEST, LateWork
 from polyarch.diagnosis.outages.runner.loads import Loads
 from polyarch.diagnosis.outages.totals import writes_of_visits

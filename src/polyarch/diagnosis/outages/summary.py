@@ -15,10 +15,9 @@ from polyarch.diagnosis.findings.merging import merged, ranked
 from polyarch.diagnosis.findings.needs import needs_of
 from polyarch.diagnosis.findings.outside import Outside, gaps_outside
 from polyarch.diagnosis.findings.record import Diagnosis, Finding, Part
-from polyarch.diagnosis.lab.stores import held
 from polyarch.diagnosis.oracle.checkers.cards import card_for
 from polyarch.diagnosis.oracle.checkers.verdicts import verdict_on
-from polyarch.diagnosis.oracle.outages import Observed
+from polyarch.diagnosis.oracle.outages import Observed, held
 from polyarch.diagnosis.oracle.usual.costs import service_of
 from polyarch.diagnosis.oracle.usual.reach import Proof
 from polyarch.diagnosis.oracle.ways import EVENTS, LATE_START

@@ -11,7 +11,8 @@ from statistics import fmean
 from typing import Any
 
 from polyarch.catalogue.architectures.client_server.client_server import FileServer
-from polyarch.catalogue.architectures.hybrid.swarm import Swarm, SwarmPeer
+from polyarch.catalogue.architectures.hybrid.swarm import Swarm
+from polyarch.catalogue.architectures.hybrid.swarm.peer import SwarmPeer
 from polyarch.catalogue.architectures.hybrid.swarm.tracker import Tracker
 from polyarch.catalogue.blocks.stores.files import FilesClient, Holder
 from polyarch.core import System

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from polyarch.core.control import Control, Experimenter
 from polyarch.core.errors import Overloaded, Timeout
-from polyarch.core.job import Done
+from polyarch.core.outcomes import Done
 from polyarch.experiment.load.generator import Load, LoadClient, LoadResult
 from polyarch.experiment.probes.timing import Pace
 from polyarch.experiment.results.run import BlastRadius

@@ -38,8 +38,8 @@ from polyarch.experiment.recording.sim import LIMIT, SAMPLE, Powers, Recorder, t
 from polyarch.experiment.results.run import RunRecord
 from polyarch.runtimes.base import Session
 from polyarch.runtimes.faults.spec import changes_of
-from polyarch.runtimes.links.call_names import without_private
 from polyarch.runtimes.links.ledger import Exchange, told
+from polyarch.runtimes.links.protocols.private import without_private
 from polyarch.runtimes.sim.session import SimSession
 
 if TYPE_CHECKING:  # simulations do not need its imports

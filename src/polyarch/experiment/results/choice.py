@@ -9,7 +9,8 @@ from polyarch.core import Record
 from polyarch.experiment.results.backlog import Backlog
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.environment import Environment
-from polyarch.experiment.results.run import Latency, Prediction
+from polyarch.experiment.results.latency import Latency
+from polyarch.experiment.results.run import Prediction
 from polyarch.experiment.results.targets import Judged
 from polyarch.experiment.results.utilisation import Utilisation
 

@@ -18,8 +18,7 @@ from polyarch.experiment.results.run import Prediction
 from polyarch.experiment.results.stored import PROFILE, Format
 from polyarch.runtimes.processors import BUSY
 from polyarch.runtimes.sim.calibrated import Machine
-from polyarch.runtimes.sim.costs import WorkCosts
-from polyarch.runtimes.sim.costs import default_costs as default_costs
+from polyarch.runtimes.sim.costs import WorkCosts, default_costs
 
 LIVE = 0.12
 """Median difference between two identical live runs: no prediction claims a smaller error."""

@@ -25,11 +25,11 @@ from polyarch.experiment.measure.rounds import differ, differ_in_pairs
 from polyarch.experiment.results.backlog import Backlog
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.environment import Environment
-from polyarch.experiment.results.latency import Latency as Latency
+from polyarch.experiment.results.latency import Latency
 from polyarch.experiment.results.stored import RECORD
 from polyarch.experiment.results.targets import Judged, decided
 from polyarch.experiment.results.utilisation import Utilisation
-from polyarch.runtimes.base import Host as Host
+from polyarch.runtimes.base import Host
 
 
 class BadRecord(ValueError):

@@ -17,8 +17,7 @@ from polyarch.core.limits import TRACE
 from polyarch.core.placement import ISOLATION, Placement
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.profile import Profile, read
-from polyarch.experiment.settings.checks import MOST_OF_ANYTHING as MOST_OF_ANYTHING
-from polyarch.experiment.settings.checks import integer as integer
+from polyarch.experiment.settings.checks import MOST_OF_ANYTHING, integer
 from polyarch.experiment.settings.paths import check_readable
 from polyarch.runtimes import RUNTIMES
 from polyarch.runtimes.hints import say

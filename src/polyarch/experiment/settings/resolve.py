@@ -27,8 +27,8 @@ from polyarch.core.system import MOST_NODES
 from polyarch.experiment import catalogue
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.settings.applications import described_job, generated_architecture
-from polyarch.experiment.settings.checks import one_line as one_line
-from polyarch.experiment.settings.options import MOST_OF_ANYTHING, Conditions, hint_at_unit
+from polyarch.experiment.settings.checks import MOST_OF_ANYTHING
+from polyarch.experiment.settings.options import Conditions, hint_at_unit
 from polyarch.experiment.settings.reserved import RESERVED
 from polyarch.experiment.settings.visits import check_visits
 from polyarch.experiment.trial.spec import Question, churn_of, faults_of, load_of, wrong_combination

@@ -7,11 +7,12 @@ import math
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
 from polyarch.core.control import Caused
-from polyarch.core.job import Done
+from polyarch.core.outcomes import Done
 from polyarch.experiment.load.generator import LoadResult
 from polyarch.experiment.measure.histogram import Histogram
 from polyarch.experiment.results.backlog import Backlog
-from polyarch.experiment.results.run import Cost, Latency, Operations
+from polyarch.experiment.results.latency import Latency
+from polyarch.experiment.results.run import Cost, Operations
 
 
 def latency_of(results: Sequence[LoadResult]) -> tuple[Latency | None, dict[str, Latency]]:

@@ -17,8 +17,9 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from polyarch.runtimes.cluster.code import Sent, Source, sources, version
-from polyarch.runtimes.cluster.engine import Refusal, join
+from polyarch.runtimes.cluster.engine import join
 from polyarch.runtimes.sim.agenda import no_collector
+from polyarch.runtimes.supervise.assistant import Refusal
 
 _AHEAD = 2
 """Jobs that each worker has at a time: it need not wait for the next one."""

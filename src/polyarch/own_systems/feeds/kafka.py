@@ -15,7 +15,7 @@ from typing import Any
 from polyarch.own_systems.feeds.feed import WAITING, Change, Difference, Feed, Place
 from polyarch.own_systems.feeds.history import NotRewound
 from polyarch.own_systems.kafka.broker import Broker, Group, Partition
-from polyarch.runtimes.links.call_names import without_values
+from polyarch.runtimes.links.protocols.names import without_values
 
 _COMMIT = 5.5
 """Seconds for which a new record is awaited.  By default, clients commit every five."""

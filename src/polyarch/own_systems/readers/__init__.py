@@ -1,4 +1,4 @@
 """Reads Compose files, Procfiles and command lines into a ``Description``; ``detect`` chooses the reader.
 
-``images``, ``dockerfile`` and ``commands`` find the local programs that stand in for containers.
+``dockerfile`` and ``commands`` find the local programs that stand in for containers.
 """

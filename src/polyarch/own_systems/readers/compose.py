@@ -16,6 +16,8 @@ from polyarch.core.limits import DOCKERFILE
 from polyarch.core.listing import items_of, listed
 from polyarch.own_systems.description import Description, Health, Inspection, Service, Volume
 from polyarch.own_systems.products import is_side_tool
+from polyarch.own_systems.products.known import find_product
+from polyarch.own_systems.products.programs import Container, NotInstalled, Program
 from polyarch.own_systems.readers.commands import Start, is_written_for, search_path, split, with_paths
 from polyarch.own_systems.readers.compose_fields import (
     aliases_of,
@@ -41,7 +43,6 @@ from polyarch.own_systems.readers.compose_values import (
 from polyarch.own_systems.readers.container_paths import MACHINE
 from polyarch.own_systems.readers.dockerfile import Image, ignored, read_dockerfile
 from polyarch.own_systems.readers.image_defaults import Defaults, defaults_of
-from polyarch.own_systems.readers.images import Container, NotInstalled, Program, find_product
 from polyarch.own_systems.readers.located_yaml import Map, Notes, Place, place_of
 from polyarch.own_systems.readers.replacements import folder_of_store, product_in, with_mounts_in_project
 from polyarch.own_systems.readers.stand_ins import read_stand_ins

@@ -20,7 +20,9 @@ from polyarch.own_systems.sandbox.processes import Instance
 from polyarch.own_systems.sandbox.sealing import host_names, stopped_hosts
 from polyarch.own_systems.stand_ins.hosts import StandIns
 from polyarch.own_systems.stand_ins.records import OutsideHost
-from polyarch.runtimes.links.wires import RELAYED, Wire, Wires
+from polyarch.runtimes.links.rules import RELAYED
+from polyarch.runtimes.links.sides import Wire
+from polyarch.runtimes.links.wires import Wires
 
 
 class Boundary:

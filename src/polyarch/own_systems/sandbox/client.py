@@ -23,7 +23,6 @@ from polyarch.own_systems.sandbox.commands import Commander, receive
 from polyarch.own_systems.sandbox.fence.memory import Claims
 from polyarch.own_systems.sandbox.interface import require_local_sandbox
 from polyarch.own_systems.sandbox.messages import Ended, PowerCut, Started, Usage
-from polyarch.own_systems.sandbox.messages import Rule as Rule
 from polyarch.own_systems.sandbox.operations import Connection
 from polyarch.own_systems.sandbox.server import DESCRIPTION, DOOR, PUBLIC
 from polyarch.own_systems.stand_ins.records import is_about_the_seal

@@ -11,12 +11,12 @@ import msgspec
 
 from polyarch.own_systems.amqp import names_in
 from polyarch.own_systems.clock.keeper import Reading
-from polyarch.own_systems.sandbox.messages import Rule
 from polyarch.own_systems.stand_ins.records import MAIL_PORTS, OutsideHost
 from polyarch.runtimes.component import ComponentError
 from polyarch.runtimes.links.call_faults import Orders, Seen
 from polyarch.runtimes.links.ledger import Exchange, told
 from polyarch.runtimes.links.protocols.http import request_name
+from polyarch.runtimes.links.rules import Rule
 
 
 async def receive(reader: asyncio.StreamReader) -> bytes:

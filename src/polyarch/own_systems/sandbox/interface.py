@@ -8,11 +8,12 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
 from polyarch.own_systems.description import Description
-from polyarch.own_systems.sandbox.messages import Ended, PowerCut, Rule, Started, Usage
+from polyarch.own_systems.sandbox.messages import Ended, PowerCut, Started, Usage
 from polyarch.own_systems.stand_ins.records import OutsideHost
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.links.call_faults import Orders, Seen
 from polyarch.runtimes.links.ledger import Exchange
+from polyarch.runtimes.links.rules import Rule
 
 if TYPE_CHECKING:
     import psutil

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from polyarch.core.records import Record
-from polyarch.runtimes.links.wires import Rule as Rule
 
 CLIENT = "client"
 """The process name of the users' clients."""

@@ -9,7 +9,7 @@ from polyarch.own_systems.description import WEB_SERVERS, Service
 from polyarch.own_systems.sandbox.boundary import Boundary
 from polyarch.own_systems.sandbox.networks import listen
 from polyarch.own_systems.sandbox.operations import Connection, connections_of
-from polyarch.runtimes.links.wires import Wire
+from polyarch.runtimes.links.sides import Wire
 
 
 class Routing(Boundary):

@@ -28,7 +28,7 @@ from polyarch.own_systems.sandbox.dns import SERVER
 from polyarch.own_systems.sandbox.fence.guard import Fence
 from polyarch.own_systems.sandbox.filesystem import make_view, make_volumes, tmpfs_of
 from polyarch.own_systems.sandbox.interception import hear
-from polyarch.own_systems.sandbox.messages import CLIENT, Ended, Rule, Started, State
+from polyarch.own_systems.sandbox.messages import CLIENT, Ended, Started, State
 from polyarch.own_systems.sandbox.metering import Meter
 from polyarch.own_systems.sandbox.names import Names
 from polyarch.own_systems.sandbox.networks import Network, ignore, listen, prepare
@@ -44,7 +44,9 @@ from polyarch.own_systems.stacks.hooks import has_hooks, hook_files, hook_variab
 from polyarch.own_systems.stand_ins.hosts import StandIns
 from polyarch.own_systems.stand_ins.trust import VARIABLES, local_bundles
 from polyarch.runtimes.component import ComponentError
-from polyarch.runtimes.links.wires import REMEMBERED, Wire, Wires
+from polyarch.runtimes.links.rules import Rule
+from polyarch.runtimes.links.sides import Wire
+from polyarch.runtimes.links.wires import REMEMBERED, Wires
 from polyarch.runtimes.supervise import kernel
 from polyarch.runtimes.supervise.guardian import Janitor
 

@@ -24,7 +24,8 @@ from polyarch.own_systems.sandbox.egress import Streams
 from polyarch.own_systems.stand_ins.records import MAIL_PORTS, OutsideHost, StandInSettings
 from polyarch.own_systems.stand_ins.s3 import ObjectStore, Snapshot
 from polyarch.runtimes.component import ComponentError
-from polyarch.runtimes.links.wires import Wire, Wires
+from polyarch.runtimes.links.sides import Wire
+from polyarch.runtimes.links.wires import Wires
 
 if TYPE_CHECKING:
     from polyarch.own_systems.stand_ins.server import Memory, StandIn

@@ -15,7 +15,8 @@ from typing import Any
 import msgspec
 
 from polyarch.core import Job, Operation, Request, Verdict, parameter
-from polyarch.core.job import Done, Visit
+from polyarch.core.job import Visit
+from polyarch.core.outcomes import Done
 from polyarch.core.randomness import Random
 from polyarch.core.records import Record
 from polyarch.jobs.pay_per_use import MEASURES
@@ -24,27 +25,25 @@ from polyarch.own_systems.readers.detect import described
 from polyarch.own_systems.readers.located_yaml import Map
 from polyarch.own_systems.settings import read_settings
 from polyarch.own_systems.stand_ins.records import attempts_in
+from polyarch.own_systems.workload.formats.har_and_logs import arrivals
 from polyarch.own_systems.workload.formats.postman_variables import environment_in
-from polyarch.own_systems.workload.formats.sources import Template, arrivals
 from polyarch.own_systems.workload.hindered import refuse_a_hindered_load
 from polyarch.own_systems.workload.read_back import key_of
 from polyarch.own_systems.workload.secrets import secrets_for
 from polyarch.own_systems.workload.setup import perform
 from polyarch.own_systems.workload.statuses import NO_VERDICT, words_of
-from polyarch.own_systems.workload.user import KEPT as KEPT
-from polyarch.own_systems.workload.user import Answer as Answer
-from polyarch.own_systems.workload.user import Asking as Asking
-from polyarch.own_systems.workload.user import UsualAnswers, confirms
+from polyarch.own_systems.workload.templates import Template
+from polyarch.own_systems.workload.user import Asking, UsualAnswers, confirms
 from polyarch.own_systems.workload.visits import (
     Manner,
     Script,
     journey_in,
+    label,
     operation_of,
     scripts_in,
     scripts_of,
     step_of,
 )
-from polyarch.own_systems.workload.visits import label as label
 
 ACCEPTED = "requests are accepted"
 CONFIRMED, ONCE = "what was confirmed is there", "nothing is done twice"

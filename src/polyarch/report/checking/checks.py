@@ -14,15 +14,8 @@ from rich.console import RenderableType
 from rich.markup import escape
 from rich.text import Text
 
-from polyarch.checking.loop.examples import with_classes, with_parameters
-from polyarch.checking.loop.search import (
-    CheckRecord,
-    Example,
-    Replay,
-    command,
-    load,
-    remake,
-)
+from polyarch.checking.loop.examples import command, load, remake, with_classes, with_parameters
+from polyarch.checking.loop.records import CheckRecord, Example, Replay
 from polyarch.checking.rules.progress import HANGS
 from polyarch.checking.simulated.execute import STUCK
 from polyarch.checking.simulated.moments import lasting
@@ -31,9 +24,10 @@ from polyarch.experiment.results.base import as_text, page, parts, write
 from polyarch.experiment.results.evidence import broken
 from polyarch.experiment.results.run import never
 from polyarch.report.checking import exhaustive
-from polyarch.report.counterexample import story
+from polyarch.report.counterexample import space_time, story
 from polyarch.report.counterexample.closing_sentence import headlined
 from polyarch.report.counterexample.fault_sentences import wrapped
+from polyarch.report.counterexample.story_lines import Story
 from polyarch.report.figures import counted, percent
 from polyarch.report.table import Command
 from polyarch.report.view.telling import tell
@@ -276,12 +270,12 @@ def _(record: Replay, width: int, full: bool = False) -> Iterator[RenderableType
             yield f"Its trace is {record.trace_hash}; the saved one is {record.saved_trace_hash}."
 
 
-def _told(told: story.Story, width: int) -> Iterator[RenderableType]:
+def _told(told: Story, width: int) -> Iterator[RenderableType]:
     yield f"[bold]{escape(told.title)}[/]\n"
     for line in told.summary:
         yield Text(wrapped(line, width), "bold red" if line.startswith(("violated", "  ")) else "")
     yield ""
-    for kind, line in story.diagram(told, width):
+    for kind, line in space_time.diagram(told, width):
         yield Text(line, _COLOURS.get(kind, ""))
     yield ""
 
@@ -335,7 +329,7 @@ def _pictured(example: Example) -> str:
 
     told = story.tell(example, remake(example))
     lines = "".join(f"<li>{html.escape(line.strip())}</li>" for line in told.summary)
-    return framed(f"<b>{html.escape(told.title)}</b><ul>{lines}</ul>{story.picture(told)}")
+    return framed(f"<b>{html.escape(told.title)}</b><ul>{lines}</ul>{space_time.picture(told)}")
 
 
 def failing_at_most(schedules: int) -> str:

@@ -8,7 +8,7 @@ from rich.console import RenderableType
 from rich.text import Text
 
 from polyarch.checking.diagnostics.shared_state.escapes import warnings
-from polyarch.checking.loop.search import CheckRecord
+from polyarch.checking.loop.records import CheckRecord
 from polyarch.checking.strategies.exhaustive.exhaustive import ExhaustiveCheck
 from polyarch.checking.strategies.exhaustive.stepper import LONGEST_WAIT
 from polyarch.experiment.results.base import parts

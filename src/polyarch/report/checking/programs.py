@@ -16,7 +16,7 @@ from rich.text import Text
 from polyarch.checking.foreign.fleet import NO_STORM
 from polyarch.checking.foreign.protocol import printable
 from polyarch.checking.foreign.records import Account, Line, MaelstromTest, ProgramCheck, ProgramReplay
-from polyarch.checking.loop.search import CheckRecord
+from polyarch.checking.loop.records import CheckRecord
 from polyarch.core.suggestions import shell_line
 from polyarch.experiment.results import outputs
 from polyarch.experiment.results.base import as_text, page, parts, write
@@ -24,9 +24,9 @@ from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.run import never
 from polyarch.report import display
 from polyarch.report.checking.checks import CUT_SHORT
-from polyarch.report.counterexample import story
+from polyarch.report.counterexample import space_time
 from polyarch.report.counterexample.fault_sentences import FaultSentences, wrapped
-from polyarch.report.counterexample.story import Event
+from polyarch.report.counterexample.story_lines import Event, Story
 from polyarch.report.figures import counted
 from polyarch.report.page import framed, whole_page
 from polyarch.runtimes.faults.random_kinds import UNSYNCED, waits
@@ -170,7 +170,7 @@ def _some(run: Sequence[Event], allowance: int, *, ending: bool) -> Iterator[Eve
         yield Event(run[-1].time, "several", f"… also {text}" + (f"; {lost_ones} lost" if lost_ones else ""))
 
 
-def _story(title: str, account: Account, most: int) -> story.Story:
+def _story(title: str, account: Account, most: int) -> Story:
     events = _events(account, most)
     names = {name for event in events for name in (event.source, event.target) if name}
     columns = sorted(names, key=lambda name: ("cn".find(name[0]) % 3, len(name), name))
@@ -188,7 +188,7 @@ def _story(title: str, account: Account, most: int) -> story.Story:
             "  " + printable(f"c{done.client + 1}: {asked} {result}, {done.start:.4f} to {done.end:.4f} s")
         )
     nothing: Any = None
-    return story.Story(title, summary, columns, events, nothing, True)
+    return Story(title, summary, columns, events, nothing, True)
 
 
 def _clues(account: Account) -> Iterator[str]:
@@ -216,7 +216,7 @@ def _told(title: str, account: Account, width: int) -> Iterator[RenderableType]:
         yield ""
 
 
-def _diagram(told: story.Story, width: int) -> Iterator[tuple[str, str]]:
+def _diagram(told: Story, width: int) -> Iterator[tuple[str, str]]:
     """One event a line.  With clients and services there are too many columns for a space-time diagram."""
     wide = max(map(len, told.columns), default=2)
     for event in told.events:
@@ -235,7 +235,9 @@ def _pictured(record: ProgramCheck | ProgramReplay) -> str:
     texts = [*told.summary, *_clues(record.account), *(caveat.plain for caveat in _caveats(record))]
     lines = "".join(f"<li>{escape(line.strip())}</li>" for line in texts)
     fitted = '<svg style="max-width:100%;height:auto;font-size:11px" '
-    return f"<h1>{escape(told.title)}</h1><ul>{lines}</ul>{story.picture(told).replace('<svg ', fitted, 1)}"
+    return (
+        f"<h1>{escape(told.title)}</h1><ul>{lines}</ul>{space_time.picture(told).replace('<svg ', fitted, 1)}"
+    )
 
 
 # -- the records ---------------------------------------------------------------------------------------------

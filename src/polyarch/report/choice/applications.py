@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator, Sequence
 
 from polyarch.experiment.results.choice import Choice, Sized, role_in_words
-from polyarch.report.choice.advice import application_answer as application_answer
+from polyarch.report.choice.advice import application_answer
 from polyarch.report.choice.cost_charts import cost_by_availability, cost_by_rate, stages
 from polyarch.report.choice.deployment import deployment
 from polyarch.report.choice.rollout import changes_table

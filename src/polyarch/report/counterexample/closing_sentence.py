@@ -13,10 +13,11 @@ from collections.abc import Sequence
 
 import msgspec
 
-from polyarch.checking.loop import search
+from polyarch.checking.loop import examples
+from polyarch.checking.loop.records import Example
 from polyarch.checking.shrinking.gaps import long_gaps
-from polyarch.checking.simulated.execute import Result
 from polyarch.checking.simulated.moments import LASTING, is_of_one_message
+from polyarch.checking.simulated.result import Result
 from polyarch.core import Architecture, Job
 from polyarch.experiment.recording.format import ANSWER, Run, in_words
 from polyarch.report.counterexample.fault_sentences import FaultSentences, sentences_for, slows_one_flush
@@ -32,12 +33,12 @@ _FEW = 3
 _MESSAGES = {"loss": "lost message", "reorder": "late message", "duplicate": "duplicated message"}
 
 
-def headlined(example: search.Example, made: tuple[Architecture, Job]) -> Run:
+def headlined(example: Example, made: tuple[Architecture, Job]) -> Run:
     """The recording of a schedule.  If its error can be named, the headline also gives the faults."""
-    run = search.recorded(example, made)
+    run = examples.recorded(example, made)
     if run.violated is None:
         return run
-    result = search.replay(example, made, watch=(watcher := Watcher()))
+    result = examples.replay(example, made, watch=(watcher := Watcher()))
     sentences = sentences_for(result.schedule, made[0])
     sentences = dataclasses.replace(sentences, names={**sentences.names, **process_names(run)})
     violated = msgspec.structs.replace(run.violated, causes=_causes(watcher, result, sentences))

@@ -12,11 +12,11 @@ from typing import Any
 
 import msgspec
 
-from polyarch.checking.loop.examples import spare_messages
-from polyarch.checking.loop.search import Example, replay
+from polyarch.checking.loop.examples import replay, spare_messages
+from polyarch.checking.loop.records import Example
 from polyarch.checking.shrinking.gaps import long_gaps
-from polyarch.checking.simulated.execute import Result
 from polyarch.checking.simulated.moments import LASTING, in_a_sentence, is_of_one_message
+from polyarch.checking.simulated.result import Result
 from polyarch.checking.simulated.revisions import Since
 from polyarch.core import Architecture, Done, Job
 from polyarch.experiment.results.evidence import readable
@@ -27,12 +27,9 @@ from polyarch.report.counterexample.fault_sentences import (
     sentences_for,
     slows_one_flush,
 )
-from polyarch.report.counterexample.space_time import diagram as diagram
 from polyarch.report.counterexample.space_time import natural
-from polyarch.report.counterexample.space_time import picture as picture
 from polyarch.report.counterexample.story_folds import folded
-from polyarch.report.counterexample.story_lines import Event as Event
-from polyarch.report.counterexample.story_lines import Story as Story
+from polyarch.report.counterexample.story_lines import Event, Story
 from polyarch.report.counterexample.story_suspects import bearings
 from polyarch.report.counterexample.story_watcher import Message, Watcher
 from polyarch.runtimes.faults.spec import Fault

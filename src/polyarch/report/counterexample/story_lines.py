@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 
-from polyarch.checking.simulated.execute import Result
+from polyarch.checking.simulated.result import Result
 from polyarch.report.counterexample import folding
 
 

@@ -6,7 +6,7 @@ import math
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
-from polyarch.checking.simulated.execute import Result
+from polyarch.checking.simulated.result import Result
 from polyarch.checking.simulated.script import Surge
 from polyarch.core import Done
 from polyarch.report.counterexample.story_lines import Event

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from polyarch.checking.simulated.execute import Result
+from polyarch.checking.simulated.result import Result
 from polyarch.core import Done, Job
 from polyarch.report.counterexample.folding import Bearing
 from polyarch.report.counterexample.story_messages import is_client

@@ -7,8 +7,8 @@ import math
 from collections.abc import Iterable, Iterator
 from typing import Any, cast
 
-from polyarch.checking.simulated.execute import Result
 from polyarch.checking.simulated.moments import OF_ONE_MESSAGE, moment_of
+from polyarch.checking.simulated.result import Result
 from polyarch.core.errors import in_words
 from polyarch.experiment.recording.sim import Recorder
 from polyarch.report.counterexample.fault_sentences import outages

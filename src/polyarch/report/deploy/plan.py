@@ -13,7 +13,7 @@ from typing import ClassVar
 from polyarch.choosing.applications.generated import Deployed
 from polyarch.choosing.search.losses import tolerated
 from polyarch.core import Architecture, Dns, Record, System
-from polyarch.diagnosis.outages.diagnose import Diagnosis
+from polyarch.diagnosis.findings.record import Diagnosis
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.choice import Choice

@@ -15,7 +15,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Literal, NamedTuple
 
-from polyarch.diagnosis.outages.diagnose import Diagnosis
+from polyarch.diagnosis.findings.record import Diagnosis
 from polyarch.own_systems.description import Description, Service
 from polyarch.own_systems.readers.compose_fields import aliases_of
 from polyarch.own_systems.readers.compose_merge import Resolved, Sources

@@ -14,6 +14,7 @@ from polyarch.diagnosis.oracle.call_records import Calls
 from polyarch.diagnosis.oracle.ways import WAYS
 from polyarch.experiment.results.limits import Capacity
 from polyarch.experiment.results.run import BlastRadius
+from polyarch.experiment.results.structure import Wiring
 from polyarch.report import wiring
 from polyarch.report.charts import drawing, text
 from polyarch.report.document import Cell, Picture
@@ -83,9 +84,9 @@ def _words(finding: Finding, name: str) -> str:
     return f"{_EFFECTS[finding.kind]} if {cause}"
 
 
-def calls(found: Diagnosis) -> wiring.Wiring:
+def calls(found: Diagnosis) -> Wiring:
     """For the users and each service, the services that it was seen to call."""
-    wires: wiring.Wiring = {_USERS: {}, **{part.name: {} for part in found.parts}}
+    wires: Wiring = {_USERS: {}, **{part.name: {} for part in found.parts}}
     pairs = [(_USERS, front) for front in (found.proof.fronts if found.proof else [found.front])]
     pairs += [(call.source, call.target) for cost in found.requests for call in cost.calls]
     pairs += [(part.name, target) for part in found.parts for target in part.calls]
@@ -120,7 +121,7 @@ def map_of_calls(found: Diagnosis, groups: Sequence[Sequence[Finding]]) -> Pictu
     parts = [known.get(name) or Part(name=name, processes=1, ports=(), start_s=0.0) for name in names]
     if sum(name in known and not known[name].what for name in names) < 2:
         return None
-    wires: wiring.Wiring = {_USERS: {found.front: None}, **{name: {} for name in names}}
+    wires: Wiring = {_USERS: {found.front: None}, **{name: {} for name in names}}
     for call in (call for call in made if call.caller != call.callee):
         wires[call.caller][call.callee] = None
     numbers: dict[tuple[str, str], list[int]] = {}
@@ -132,9 +133,7 @@ def map_of_calls(found: Diagnosis, groups: Sequence[Sequence[Finding]]) -> Pictu
     return Picture("", key, _drawn("Services and their calls", wires, parts, states, numbers), wide=True)
 
 
-def _badges(
-    wires: wiring.Wiring, at: Mapping[wiring.Place, tuple[float, float]], numbers: Numbers
-) -> Iterator[str]:
+def _badges(wires: Wiring, at: Mapping[wiring.Place, tuple[float, float]], numbers: Numbers) -> Iterator[str]:
     """Each lies on the first stretch of its arrow."""
     chains = wiring.layers_of(wires)[1]
     for (caller, callee), own in numbers.items():
@@ -155,7 +154,7 @@ def _badges(
 
 def limit_map(capacity: Capacity, processes: Mapping[str, int]) -> Picture:
     """The services that requests reach, with their limits."""
-    wires: wiring.Wiring = {_USERS: {}, **{callee: {} for _, callee in capacity.calls}}
+    wires: Wiring = {_USERS: {}, **{callee: {} for _, callee in capacity.calls}}
     for caller, callee in capacity.calls:
         if caller != callee:
             wires[caller if caller in wires else _USERS][callee] = None
@@ -174,7 +173,7 @@ def limit_map(capacity: Capacity, processes: Mapping[str, int]) -> Picture:
 
 def _drawn(
     title: str,
-    wires: wiring.Wiring,
+    wires: Wiring,
     parts: Sequence[Part],
     states: Mapping[str, State],
     numbers: Numbers | None = None,

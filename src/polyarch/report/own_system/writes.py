@@ -12,9 +12,9 @@ from rich.console import RenderableType
 from rich.text import Text
 
 from polyarch.diagnosis.findings.record import OF_WRITES, Diagnosis, Finding
-from polyarch.diagnosis.lab.stores import counted
 from polyarch.diagnosis.oracle.aims import AT_A_CALL, AT_CALLS
 from polyarch.diagnosis.oracle.call_records import Calls, Gap, ignoring
+from polyarch.diagnosis.oracle.outages import counted
 from polyarch.report.document import Cell, Grid, Row
 from polyarch.report.own_system.brevity import Room, room_for
 from polyarch.report.own_system.calls import call_grids, coverage_sentences

@@ -17,8 +17,7 @@ import subprocess
 import sys
 from typing import Any
 
-from polyarch.runtimes.supervise.assistant import Refusal as Refusal
-from polyarch.runtimes.supervise.assistant import serve
+from polyarch.runtimes.supervise.assistant import Refusal, serve
 
 NOT_INSTALLED = "Ray is not installed: pip install 'polyarch[cluster]'"
 _SECONDS = 180.0

@@ -18,7 +18,7 @@ import msgspec
 
 from polyarch.own_systems.description import Description
 from polyarch.own_systems.sandbox.client import Lab
-from polyarch.own_systems.sandbox.messages import Ended, Rule, Started, State, Usage
+from polyarch.own_systems.sandbox.messages import Ended, Started, State, Usage
 from polyarch.own_systems.stand_ins.records import OutsideHost
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.cluster.code import fingerprints
@@ -26,6 +26,7 @@ from polyarch.runtimes.cluster.machines import RemoteMachine, Station
 from polyarch.runtimes.component import ComponentError
 from polyarch.runtimes.links.call_faults import Orders, Seen
 from polyarch.runtimes.links.ledger import Exchange
+from polyarch.runtimes.links.rules import Rule
 from polyarch.runtimes.local.machine import Machine
 
 T = TypeVar("T")

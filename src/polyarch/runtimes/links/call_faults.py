@@ -16,8 +16,8 @@ from typing import Literal
 import msgspec
 
 from polyarch.core.records import Record
-from polyarch.runtimes.links.call_names import SESSION, Namer
-from polyarch.runtimes.links.protocols.names import DELIVERY as DELIVERY
+from polyarch.runtimes.links.call_names import Namer
+from polyarch.runtimes.links.protocols.names import DELIVERY, SESSION
 from polyarch.runtimes.links.protocols.refusals import refusal_in
 from polyarch.runtimes.links.protocols.sql import form_of
 

@@ -6,15 +6,11 @@ Bytes that continue a message have no name.
 from __future__ import annotations
 
 from polyarch.runtimes.links.protocols.known import decoder_for
-from polyarch.runtimes.links.protocols.names import DELIVERY as DELIVERY
-from polyarch.runtimes.links.protocols.names import ENQUEUE as ENQUEUE
-from polyarch.runtimes.links.protocols.names import FINISH as FINISH
-from polyarch.runtimes.links.protocols.names import MAIL as MAIL
-from polyarch.runtimes.links.protocols.names import OPAQUE as OPAQUE
-from polyarch.runtimes.links.protocols.names import SESSION as SESSION
-from polyarch.runtimes.links.protocols.names import may_write as may_write
-from polyarch.runtimes.links.protocols.names import without_values as without_values
-from polyarch.runtimes.links.protocols.private import without_private as without_private
+from polyarch.runtimes.links.protocols.names import (
+    OPAQUE,
+    SESSION,
+    may_write,
+)
 from polyarch.runtimes.links.protocols.tls import Tls
 
 _TLS = Tls()

@@ -18,7 +18,9 @@ from typing import Any
 import msgspec
 
 from polyarch.runtimes.component import Entrance, Place
-from polyarch.runtimes.links.wires import Rule, Wire, Wires
+from polyarch.runtimes.links.rules import Rule
+from polyarch.runtimes.links.sides import Wire
+from polyarch.runtimes.links.wires import Wires
 from polyarch.runtimes.supervise.assistant import Assistant, serve
 from polyarch.runtimes.supervise.guardian import Janitor
 from polyarch.runtimes.supervise.strangers import is_stranger

@@ -23,15 +23,13 @@ import msgspec
 from polyarch.runtimes.links import refusing
 from polyarch.runtimes.links.alarm import Alarm
 from polyarch.runtimes.links.call_faults import Conversation, Orders, Seen, Watch
-from polyarch.runtimes.links.call_names import SESSION, Namer
+from polyarch.runtimes.links.call_names import Namer
 from polyarch.runtimes.links.pairs import AGAIN, BUFFER, READ, WRITE, Pairs
 from polyarch.runtimes.links.protocols.decoder import Framed
 from polyarch.runtimes.links.protocols.mysql_tls import MySqlTls
-from polyarch.runtimes.links.rules import RELAYED as RELAYED
-from polyarch.runtimes.links.rules import Link as Link
-from polyarch.runtimes.links.rules import Rule as Rule
-from polyarch.runtimes.links.sides import Side as Side
-from polyarch.runtimes.links.sides import Wire as Wire
+from polyarch.runtimes.links.protocols.names import SESSION
+from polyarch.runtimes.links.rules import RELAYED, Link, Rule
+from polyarch.runtimes.links.sides import Side, Wire
 from polyarch.runtimes.links.streams import HEAD, Passing, Streams
 
 REMEMBERED = 50_000

@@ -30,4 +30,4 @@ type checks, frame sizes and random words.  Both kernels give the same traces (d
 
 # The compiled kernel is a single module that replaces several.  It comes first, because it imports
 # modules that themselves need a part of it (``network``).
-from polyarch.runtimes.sim import agenda as agenda
+from polyarch.runtimes.sim import agenda  # noqa: F401

@@ -30,8 +30,7 @@ from zlib import crc32
 import msgspec
 
 from polyarch.catalogue.blocks.ports.tables import Participant, Tables, Transaction, table_name
-from polyarch.catalogue.blocks.stores.row_copies import copy_of as copy_of
-from polyarch.catalogue.blocks.stores.row_copies import newest_of, plain_row, table_of
+from polyarch.catalogue.blocks.stores.row_copies import copy_of, newest_of, plain_row, table_of
 from polyarch.core import (
     BadArguments,
     Conflict,

@@ -25,11 +25,12 @@ from polyarch.checking.diagnostics.shared_state.memory import Origin
 from polyarch.checking.loop import garbage, search
 from polyarch.checking.loop.driver import Budget, Loop, Progress
 from polyarch.checking.loop.examples import portable
-from polyarch.checking.loop.search import CheckRecord
+from polyarch.checking.loop.records import CheckRecord
 from polyarch.checking.loop.tally import Tally, Tried, summary
 from polyarch.checking.loop.target import Batch, Searched
 from polyarch.checking.rules.progress import Tries
-from polyarch.checking.simulated.execute import Performance, Result, perform
+from polyarch.checking.simulated.execute import Performance, perform
+from polyarch.checking.simulated.result import Result
 from polyarch.checking.simulated.schedule import Order, PlannedVisit, Schedule, Setting
 from polyarch.checking.simulated.subjects import about, name_of, probes_of, subject, subjects
 from polyarch.checking.strategies.exhaustive.stepper import MOST_STEPS, Stepper

@@ -38,7 +38,7 @@ from polyarch.diagnosis.lab.runner.visits import QUIET
 from polyarch.diagnosis.lab.steps import Step
 from polyarch.diagnosis.oracle.call_records import Calls
 from polyarch.experiment.interrupts import Interrupted
-from polyarch.experiment.settings.resolve import one_line
+from polyarch.experiment.settings.checks import one_line
 from polyarch.experiment.trial.spec import Question
 from polyarch.own_systems.spares import mounts_of, programs_in
 from polyarch.own_systems.system import OwnSystem, as_started

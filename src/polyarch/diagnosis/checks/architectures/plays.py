@@ -23,7 +23,7 @@ from polyarch.diagnosis.lab.runner.visits import QUIET
 from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.observation import Observation
 from polyarch.diagnosis.oracle.usual.sent import is_write
-from polyarch.runtimes.links.call_names import may_write
+from polyarch.runtimes.links.protocols.names import may_write
 
 _SAMPLES = 6
 """So many runs agree by the toss of a coin once in 32 times, and a finding must still repeat."""

@@ -23,7 +23,7 @@ from polyarch.diagnosis.oracle.usual.effects import Pattern
 from polyarch.diagnosis.oracle.usual.facts import Fact, Kind
 from polyarch.diagnosis.oracle.usual.requests import Usual
 from polyarch.diagnosis.oracle.usual.sent import is_write
-from polyarch.runtimes.links.call_names import MAIL, may_write
+from polyarch.runtimes.links.protocols.names import MAIL, may_write
 
 _QUOTED = 3
 """Words of a page that are enough to recognise a difference."""

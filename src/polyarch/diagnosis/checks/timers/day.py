@@ -13,7 +13,7 @@ from polyarch.diagnosis.oracle.checkers.wording import name_of
 from polyarch.diagnosis.oracle.observation import Context
 from polyarch.diagnosis.oracle.passages import Moment, Passage, spoken, work_in
 from polyarch.diagnosis.oracle.usual.facts import Kind
-from polyarch.runtimes.links.call_names import may_write
+from polyarch.runtimes.links.protocols.names import may_write
 
 _NAMED = 3
 """More names would not read as a sentence."""

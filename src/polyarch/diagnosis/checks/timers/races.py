@@ -14,7 +14,7 @@ from polyarch.diagnosis.oracle.aims import LATE, Aim, Call
 from polyarch.diagnosis.oracle.passages import Moment
 from polyarch.diagnosis.oracle.usual.facts import place_of
 from polyarch.own_systems.feeds.feed import Change, net
-from polyarch.runtimes.links.call_names import may_write
+from polyarch.runtimes.links.protocols.names import may_write
 
 Ending = Callable[[Change], object]
 """What an expiry has made of a row; None for any other change."""

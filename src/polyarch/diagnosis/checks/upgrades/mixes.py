@@ -15,7 +15,7 @@ from polyarch.diagnosis.checks.upgrades.references import Phase, Turn, Versions
 from polyarch.diagnosis.engine.steps import Report, Withhold
 from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.steps import Steps
-from polyarch.diagnosis.lab.stores import counted
+from polyarch.diagnosis.oracle.outages import counted
 from polyarch.diagnosis.oracle.usual.costs import service_of
 from polyarch.own_systems.versions.merging import NEW, OLD, TWIN
 

@@ -31,7 +31,7 @@ from polyarch.diagnosis.oracle.usual.requests import Usual
 from polyarch.own_systems.feeds.feed import Change
 from polyarch.own_systems.versions.merging import NEW, OLD
 from polyarch.own_systems.versions.migration import Task
-from polyarch.runtimes.links.call_names import may_write
+from polyarch.runtimes.links.protocols.names import may_write
 
 _NUMBER = re.compile(r"[^\w-]*(-?\d{1,3}(?:,\d{3})+|-?\d+)(?:[.,](\d+))?\W*")
 _TELLING = 3

@@ -12,7 +12,7 @@ from polyarch.diagnosis.engine.steps import Report
 from polyarch.diagnosis.lab.instances.steps import CannotTry, NoStart
 from polyarch.diagnosis.lab.instances.version_steps import Deploy, Mark
 from polyarch.diagnosis.lab.steps import Steps
-from polyarch.diagnosis.lab.stores import counted
+from polyarch.diagnosis.oracle.outages import counted
 from polyarch.own_systems.versions.merging import NEW, OLD
 
 _AFTER_A_ROLLBACK = Setting(

@@ -19,11 +19,11 @@ from polyarch.diagnosis.lab.instances.steps import NoStart
 from polyarch.diagnosis.lab.instances.version_steps import Deploy, Mark, RunTask, TakeStock
 from polyarch.diagnosis.lab.runner.changes import Unreadable
 from polyarch.diagnosis.lab.steps import Steps
-from polyarch.diagnosis.lab.stores import counted
+from polyarch.diagnosis.oracle.outages import counted
 from polyarch.diagnosis.oracle.usual.facts import Place
 from polyarch.own_systems.versions.merging import NEW, OLD
 from polyarch.own_systems.versions.migration import Task
-from polyarch.runtimes.links.call_names import may_write
+from polyarch.runtimes.links.protocols.names import may_write
 
 OLD_ON_THE_NEW_SCHEMA = Setting(
     "The old version fails on the new schema", "After the migration", remedies.for_the_old_code

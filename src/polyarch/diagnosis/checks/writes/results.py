@@ -34,15 +34,15 @@ from polyarch.diagnosis.findings.request_names import is_called, route_of, witho
 from polyarch.diagnosis.lab.journey_lab import JourneyLab
 from polyarch.diagnosis.lab.journeys.locating import Traced
 from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.journeys.watching import MOST
 from polyarch.diagnosis.lab.runner.learning import Request, is_a_graphql_query
-from polyarch.diagnosis.lab.stores import counted
 from polyarch.diagnosis.lab.time_limit import TOO_LATE
 from polyarch.diagnosis.oracle.aims import RACE
 from polyarch.diagnosis.oracle.call_records import Calls, Gap, Tested
+from polyarch.diagnosis.oracle.outages import counted
 from polyarch.own_systems.stand_ins.records import OutsideHost, sentences
 from polyarch.own_systems.workload.messages.known import PROTOCOLS
 from polyarch.own_systems.workload.messages.redis import only_stores
+from polyarch.own_systems.workload.recording.relay import MOST
 
 NO_WRITE = "no write could be tested"
 _NAMED = 6

@@ -23,7 +23,7 @@ from polyarch.own_systems.clock.build import library
 from polyarch.own_systems.clock.itinerary import Itinerary
 from polyarch.own_systems.clock.keeper import Reading
 from polyarch.own_systems.feeds.feed import net
-from polyarch.runtimes.links.call_names import may_write
+from polyarch.runtimes.links.protocols.names import may_write
 
 SWITCH = "POLYARCH_CLOCK"
 """The variable that keeps the library out of the programs if it is ``off``."""

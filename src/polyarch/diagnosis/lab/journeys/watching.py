@@ -27,7 +27,7 @@ from polyarch.own_systems.stand_ins.records import MAILBOX
 from polyarch.own_systems.workload.messages.known import PROTOCOLS, send_message
 from polyarch.own_systems.workload.messages.protocol import TO_PORT
 from polyarch.own_systems.workload.recording.exchanges import Exchange
-from polyarch.own_systems.workload.recording.relay import MOST as MOST
+from polyarch.own_systems.workload.recording.relay import MOST
 from polyarch.own_systems.workload.sending.connections import Doors
 from polyarch.own_systems.workload.setup import STARTING
 from polyarch.own_systems.workload.statuses import NOT_HTTP

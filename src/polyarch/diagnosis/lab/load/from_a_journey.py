@@ -25,7 +25,7 @@ from polyarch.own_systems.workload.sending.logins import LOGIN
 from polyarch.own_systems.workload.sending.streams import is_a_stream
 from polyarch.own_systems.workload.templates import Template
 from polyarch.own_systems.workload.visits import SETUP, Script, Step
-from polyarch.runtimes.links.call_names import without_values
+from polyarch.runtimes.links.protocols.names import without_values
 
 _MOST_STEPS, _MOST_VISITS = 300, 12
 """With more visits, a short outage would not meet each of them."""

@@ -16,7 +16,7 @@ from polyarch.diagnosis.oracle.aims import Call
 from polyarch.own_systems.workload.job import is_expected
 from polyarch.runtimes.component import ComponentError
 from polyarch.runtimes.links.call_faults import Hit
-from polyarch.runtimes.links.call_names import may_write
+from polyarch.runtimes.links.protocols.names import may_write
 
 RETRY = 1.2
 """Seconds of silence in which a worker may try a call again."""

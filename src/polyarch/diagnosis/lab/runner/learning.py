@@ -26,7 +26,7 @@ from polyarch.own_systems.feeds.feed import WAITING, net
 from polyarch.own_systems.workload.job import is_confirmed
 from polyarch.own_systems.workload.templates import Template
 from polyarch.own_systems.workload.visits import Script, Step, label
-from polyarch.runtimes.links.call_names import may_write
+from polyarch.runtimes.links.protocols.names import may_write
 
 IDLE, _DRAINING = 2.2, 60.0
 """Seconds for which the idle system is watched, and in which it must work off the load before."""

@@ -12,7 +12,7 @@ from polyarch.diagnosis.lab.runner.plans import Patience, Plan, Sequel, no_patie
 from polyarch.diagnosis.lab.subject import awaited
 from polyarch.diagnosis.oracle.observation import Observation
 from polyarch.experiment.trial.trial import Trial
-from polyarch.runtimes.links.call_names import may_write
+from polyarch.runtimes.links.protocols.names import may_write
 
 _RARE_TIMER = 6.0
 """Seconds for which the idle system is watched after a write of an unknown caller.  Many poll every five."""

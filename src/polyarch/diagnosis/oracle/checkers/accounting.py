@@ -12,7 +12,7 @@ from polyarch.diagnosis.oracle.checkers.wording import ignore_entry, name_of
 from polyarch.diagnosis.oracle.usual.facts import Place, place_of
 from polyarch.diagnosis.oracle.usual.requests import Usual
 from polyarch.diagnosis.oracle.usual.sent import PUBLISHES, is_write, verb_of
-from polyarch.runtimes.links.call_names import MAIL, may_write
+from polyarch.runtimes.links.protocols.names import MAIL, may_write
 
 _ANY = (*PROMISED, RACE)
 _CHANGES_NOTHING = ("DELETE", "DEL", "UNLINK", "HDEL", "SREM", "ZREM", "EXPIRE", "PEXPIRE", "XACK", "delete")

@@ -9,8 +9,9 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from polyarch.core.job import Done
-from polyarch.own_systems.workload.job import KEPT, Audit, is_confirmed, write_of
+from polyarch.core.outcomes import Done
+from polyarch.own_systems.workload.job import Audit, is_confirmed, write_of
+from polyarch.own_systems.workload.user import KEPT
 
 Fields = dict[str, Any]
 

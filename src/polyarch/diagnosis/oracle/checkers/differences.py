@@ -21,7 +21,7 @@ from polyarch.diagnosis.oracle.usual.facts import KEY, MARK, TIME, Fact, Kind, P
 from polyarch.diagnosis.oracle.usual.ids import is_a_skipped_id
 from polyarch.diagnosis.oracle.usual.requests import Usual
 from polyarch.diagnosis.oracle.usual.sent import is_write, recognises_repeats, verb_of
-from polyarch.runtimes.links.call_names import MAIL, may_write
+from polyarch.runtimes.links.protocols.names import MAIL, may_write
 
 State = Literal["done", "missing", "repeated", "left", "replaced", "added", "queued", "erased"]
 """``left``: a state in the middle of the work.  ``replaced``: a row that got an unusual value after the

@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterator
 from polyarch.diagnosis.oracle.aims import RACE, Call
 from polyarch.diagnosis.oracle.call_records import Gap
 from polyarch.diagnosis.oracle.usual.requests import Usual
-from polyarch.runtimes.links.call_names import may_write
+from polyarch.runtimes.links.protocols.names import may_write
 
 
 def unheld_timers(usual: Usual, dormant: Collection[str]) -> Iterator[Gap]:

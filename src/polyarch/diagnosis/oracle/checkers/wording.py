@@ -8,7 +8,7 @@ from polyarch.core.redaction import redacted_data, redacted_field
 from polyarch.diagnosis.oracle.key_names import queue_name
 from polyarch.diagnosis.oracle.usual.facts import TIME, Cells, Kind, Value
 from polyarch.own_systems.feeds.feed import LIFETIME
-from polyarch.runtimes.links.call_names import MAIL
+from polyarch.runtimes.links.protocols.names import MAIL
 
 _WORD = re.compile(r"[^\W\d](?:[^\W\d]|[ -]){0,23}")
 _CODE = re.compile(r"(?i)(?:^|[._])(?:status|state|stage|type|kind|role|mode|priority|id)$")

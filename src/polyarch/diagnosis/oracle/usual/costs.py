@@ -15,8 +15,8 @@ from collections.abc import Mapping, Sequence
 
 from polyarch.core.records import Record
 from polyarch.own_systems.sandbox.messages import CLIENT
-from polyarch.runtimes.links.call_names import without_private
 from polyarch.runtimes.links.ledger import Exchange
+from polyarch.runtimes.links.protocols.private import without_private
 
 _SLACK = 0.002
 """Seconds by which an answer may be observed later than the one that depends on it."""

@@ -19,7 +19,7 @@ from polyarch.diagnosis.oracle import hints
 from polyarch.diagnosis.oracle.aims import SQLITE, Call
 from polyarch.diagnosis.oracle.usual.recent import Recent
 from polyarch.own_systems.feeds.feed import Change, net
-from polyarch.runtimes.links.call_names import without_values
+from polyarch.runtimes.links.protocols.names import without_values
 
 MARK, TIME, KEY = "{unique}", "a time", "(key)"
 UNIQUE = re.compile(r"(?<!\d)[1-9]\d{15}(?!\d)")

@@ -21,7 +21,7 @@ from polyarch.diagnosis.oracle.usual.job_results import result_tables, without_r
 from polyarch.diagnosis.oracle.usual.recent import Recent
 from polyarch.diagnosis.oracle.usual.sent import APPENDS, PUBLISHES, as_changes, is_write, verb_of
 from polyarch.own_systems.feeds.feed import FAILED, LIFETIME, RESULT, WAITING
-from polyarch.runtimes.links.call_names import DELIVERY, ENQUEUE, FINISH, MAIL, may_write
+from polyarch.runtimes.links.protocols.names import DELIVERY, ENQUEUE, FINISH, MAIL, may_write
 
 SAMPLES = 3
 _OF_TRANSACTIONS = ("BEGIN", "START", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE", "MULTI", "EXEC")

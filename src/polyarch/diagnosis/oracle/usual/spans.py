@@ -15,8 +15,8 @@ from polyarch.diagnosis.oracle.usual.reach import Reach
 from polyarch.diagnosis.oracle.usual.samples import Sample, samples_in
 from polyarch.experiment.results.profile import Learned, Span
 from polyarch.own_systems.sandbox.messages import CLIENT
-from polyarch.runtimes.links.call_names import OPAQUE, may_write
 from polyarch.runtimes.links.ledger import Exchange
+from polyarch.runtimes.links.protocols.names import OPAQUE, may_write
 
 _SAME_TIME = 1e-5
 

@@ -12,7 +12,7 @@ from polyarch.diagnosis.oracle.aims import Call
 from polyarch.diagnosis.oracle.observation import Observation, Timed
 from polyarch.diagnosis.oracle.usual.facts import Place, place_of
 from polyarch.diagnosis.oracle.usual.sent import is_write, verb_of
-from polyarch.runtimes.links.call_names import FINISH
+from polyarch.runtimes.links.protocols.names import FINISH
 
 _MESSAGES = ("REDIS ", "AMQP ", "KAFKA ")
 """How the names of the steps begin that go straight to a broker."""

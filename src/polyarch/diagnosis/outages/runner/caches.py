@@ -5,9 +5,10 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Collection
 
-from polyarch.diagnosis.lab.stores import Contents, Stores
+from polyarch.diagnosis.lab.stores import Stores
 from polyarch.diagnosis.oracle.outages import Observed
-from polyarch.runtimes.links.call_names import without_values
+from polyarch.own_systems.products.product import Contents
+from polyarch.runtimes.links.protocols.names import without_values
 
 
 def forget_refilled(stores: Stores, seen: Observed) -> None:

@@ -12,8 +12,8 @@ from msgspec.structs import replace
 from polyarch.core import Done
 from polyarch.core.control import Experimenter
 from polyarch.diagnosis.lab.load.users import Scripted
-from polyarch.diagnosis.lab.stores import Loss, counted
 from polyarch.diagnosis.lab.subject import awaited
+from polyarch.diagnosis.oracle.outages import Loss, counted
 from polyarch.diagnosis.oracle.usual.costs import service_of
 from polyarch.diagnosis.oracle.ways import BACKLOG, DEPLOY, IDLE_RESTART, LATE_START
 from polyarch.diagnosis.outages.downtimes import Acted, Downtime, Event, Target

@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from polyarch.runtimes.links.call_names import without_values
+from polyarch.runtimes.links.protocols.names import without_values
 
 LONG_AGO = 1
 """A time in seconds since 1970.  Some libraries leave out 0."""

@@ -48,13 +48,14 @@ from polyarch.own_systems.sandbox.engine.trust import (
 )
 from polyarch.own_systems.sandbox.engine.volumes import Volumes
 from polyarch.own_systems.sandbox.engine.written import Written
-from polyarch.own_systems.sandbox.messages import Ended, PowerCut, Rule, Started, Usage
+from polyarch.own_systems.sandbox.messages import Ended, PowerCut, Started, Usage
 from polyarch.own_systems.sandbox.operations import Connection
 from polyarch.own_systems.stand_ins.records import sentences
 from polyarch.runtimes.component import ComponentError
 from polyarch.runtimes.hints import say
 from polyarch.runtimes.links.call_faults import Orders, Seen
 from polyarch.runtimes.links.ledger import Exchange
+from polyarch.runtimes.links.rules import Rule
 from polyarch.runtimes.supervise.guardian import Janitor
 
 _PATIENCE = 30.0

@@ -29,14 +29,16 @@ from polyarch.own_systems.sandbox.engine.held import Activity, Attachment, HeldN
 from polyarch.own_systems.sandbox.engine.holder import HUB
 from polyarch.own_systems.sandbox.engine.resolver import Relay
 from polyarch.own_systems.sandbox.engine.tunnel import Tunnel
-from polyarch.own_systems.sandbox.messages import CLIENT, Rule, Usage
+from polyarch.own_systems.sandbox.messages import CLIENT, Usage
 from polyarch.own_systems.sandbox.operations import Connection, connections_of, latest_traffic
 from polyarch.own_systems.sandbox.sealing import stopped_hosts
 from polyarch.own_systems.sandbox.steering import Steering
 from polyarch.own_systems.stand_ins.hosts import StandIns
 from polyarch.own_systems.stand_ins.records import OutsideHost, StandInSettings
 from polyarch.runtimes.component import ComponentError
-from polyarch.runtimes.links.wires import Wire, Wires
+from polyarch.runtimes.links.rules import Rule
+from polyarch.runtimes.links.sides import Wire
+from polyarch.runtimes.links.wires import Wires
 
 DOORS = "/doors"
 """The folder that the hub shares with Polyarch, if they share a kernel."""

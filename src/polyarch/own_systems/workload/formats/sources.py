@@ -13,7 +13,6 @@ from polyarch.core.log_lines import FORMATS, logged
 from polyarch.core.text import decoded
 from polyarch.own_systems.description import Note
 from polyarch.own_systems.workload.formats.documents import parsed
-from polyarch.own_systems.workload.formats.har_and_logs import arrivals as arrivals
 from polyarch.own_systems.workload.formats.har_and_logs import (
     from_har,
     from_log,
@@ -24,8 +23,7 @@ from polyarch.own_systems.workload.formats.har_and_logs import (
 from polyarch.own_systems.workload.formats.openapi import from_openapi
 from polyarch.own_systems.workload.formats.postman import from_postman, is_collection
 from polyarch.own_systems.workload.formats.postman_variables import environment_in
-from polyarch.own_systems.workload.templates import Template as Template
-from polyarch.own_systems.workload.templates import template
+from polyarch.own_systems.workload.templates import Template, template
 
 _MOST_LINES = 100_000
 _UNKNOWN = (

@@ -18,9 +18,9 @@ from polyarch.own_systems.workload.messages.protocol import (
     refused,
     target_of,
 )
-from polyarch.runtimes.links.call_names import ENQUEUE, SESSION, without_values
 from polyarch.runtimes.links.protocols.amqp import Amqp as Decoder
 from polyarch.runtimes.links.protocols.amqp import short_string
+from polyarch.runtimes.links.protocols.names import ENQUEUE, SESSION, without_values
 
 _PREFACE, _END = b"AMQP\0\0\x09\x01", b"\xce"
 _METHOD, _CONTENT, _BODY, _HEADER = 1, 2, 3, 7

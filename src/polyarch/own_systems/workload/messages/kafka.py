@@ -24,9 +24,9 @@ from polyarch.own_systems.workload.messages.protocol import (
     refused,
     target_of,
 )
-from polyarch.runtimes.links.call_names import without_values
 from polyarch.runtimes.links.protocols.kafka import Fields, request_fields
 from polyarch.runtimes.links.protocols.kafka import Kafka as Decoder
+from polyarch.runtimes.links.protocols.names import without_values
 
 _SASL_HANDSHAKE = 17
 _OF_A_GROUP = {8: 8, 11: 6, 68: 0}

@@ -19,8 +19,8 @@ from polyarch.own_systems.workload.messages.protocol import (
     refused,
     target_of,
 )
-from polyarch.runtimes.links.call_names import ENQUEUE, SESSION, may_write
 from polyarch.runtimes.links.protocols.job_calls import Command
+from polyarch.runtimes.links.protocols.names import ENQUEUE, SESSION, may_write
 from polyarch.runtimes.links.protocols.redis import Commands, commands_in
 
 _DATABASE = "redis-database"

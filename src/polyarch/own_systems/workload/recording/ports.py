@@ -22,7 +22,8 @@ from polyarch.own_systems.workload.messages.protocol import (
 )
 from polyarch.own_systems.workload.recording.exchanges import Exchange
 from polyarch.own_systems.workload.recording.relay import Relay
-from polyarch.runtimes.links.call_names import OPAQUE, SESSION, Namer, may_write
+from polyarch.runtimes.links.call_names import Namer
+from polyarch.runtimes.links.protocols.names import OPAQUE, SESSION, may_write
 
 _HTTP = re.compile(rb"[A-Z]{3,9} /\S* HTTP/1\.[01]\r\n")
 _CHUNK = 1 << 16

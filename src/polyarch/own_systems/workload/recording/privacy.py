@@ -14,10 +14,10 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
 
-from polyarch.core.known_secrets import is_own_word, is_word_of, spellings
+from polyarch.core.known_secrets import MASK, is_own_word, is_word_of, spellings
 from polyarch.core.personal_secrets import PASSWORD_WORDS, is_card_number
 from polyarch.core.random_text import is_random, random_parts
-from polyarch.core.redaction import MASK, is_named_secret, looks_random, remember_typed, secrets_in
+from polyarch.core.redaction import is_named_secret, looks_random, remember_typed, secrets_in
 from polyarch.own_systems.workload.markup import Tag, tags_of
 from polyarch.own_systems.workload.recording.exchanges import Exchange
 from polyarch.own_systems.workload.recording.slots import Slot, is_opaque, slots_of

@@ -28,8 +28,7 @@ from collections.abc import Sequence
 from statistics import fmean
 from typing import Any
 
-from polyarch.catalogue.architectures.hybrid.swarm.peer import STOCK, StockClient
-from polyarch.catalogue.architectures.hybrid.swarm.peer import SwarmPeer as SwarmPeer
+from polyarch.catalogue.architectures.hybrid.swarm.peer import STOCK, StockClient, SwarmPeer
 from polyarch.catalogue.architectures.hybrid.swarm.tracker import Tracker
 from polyarch.catalogue.blocks.stores.files import (
     FORGED,

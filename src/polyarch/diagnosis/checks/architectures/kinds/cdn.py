@@ -25,9 +25,9 @@ from polyarch.diagnosis.findings.record import Finding
 from polyarch.diagnosis.lab.instances.steps import CannotTry, Outcome, Restart, Restore, Send
 from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.steps import Steps
-from polyarch.diagnosis.lab.stores import counted
 from polyarch.diagnosis.oracle.checkers.pages import page_difference
 from polyarch.diagnosis.oracle.observation import Page
+from polyarch.diagnosis.oracle.outages import counted
 
 Headers = Mapping[str, str]
 _LANGUAGE, _COOKIE = "accept-language", "set-cookie"

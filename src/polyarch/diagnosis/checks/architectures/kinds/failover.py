@@ -24,7 +24,7 @@ from polyarch.diagnosis.lab.instances.failures import Endure, Endured, Failing, 
 from polyarch.diagnosis.lab.instances.steps import BOTH, Attach, Detach, Operate, Restart
 from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.steps import Steps
-from polyarch.diagnosis.lab.stores import counted
+from polyarch.diagnosis.oracle.outages import counted
 from polyarch.own_systems.attachments.database import POSTGRESQL
 from polyarch.own_systems.attachments.pair import DETECTION, Pair
 

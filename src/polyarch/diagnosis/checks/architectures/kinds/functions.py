@@ -16,9 +16,9 @@ from polyarch.diagnosis.engine.steps import Remark, Report, Withhold
 from polyarch.diagnosis.lab.instances.steps import FIRST, SECOND, CannotTry, Outcome, Restart, Send
 from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.steps import Steps
-from polyarch.diagnosis.lab.stores import counted
 from polyarch.diagnosis.oracle.aims import Call
 from polyarch.diagnosis.oracle.checkers.wording import told
+from polyarch.diagnosis.oracle.outages import counted
 from polyarch.diagnosis.oracle.usual.sent import is_write
 
 _PLACE = "On a new instance"

@@ -20,7 +20,7 @@ from polyarch.diagnosis.findings.record import Finding
 from polyarch.diagnosis.lab.instances.steps import Attach, Detach, NoStart, Restart, Send
 from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.steps import Steps
-from polyarch.diagnosis.lab.stores import counted
+from polyarch.diagnosis.oracle.outages import counted
 from polyarch.own_systems.attachments.pooler import Mode, about_prepared_statements
 from polyarch.own_systems.attachments.session_state import Feature, SessionState
 

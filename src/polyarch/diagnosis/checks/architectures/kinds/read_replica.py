@@ -18,9 +18,9 @@ from polyarch.diagnosis.findings.record import Finding, Severity
 from polyarch.diagnosis.lab.instances.steps import Attach, CannotTry, Detach, Operate, Restart, Restore, Send
 from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.steps import Steps
-from polyarch.diagnosis.lab.stores import counted
 from polyarch.diagnosis.oracle.aims import Call
-from polyarch.runtimes.links.call_names import may_write
+from polyarch.diagnosis.oracle.outages import counted
+from polyarch.runtimes.links.protocols.names import may_write
 
 Differences = dict[Shown, Difference]
 

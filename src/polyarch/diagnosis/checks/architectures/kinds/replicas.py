@@ -33,11 +33,11 @@ from polyarch.diagnosis.lab.instances.steps import (
 )
 from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.steps import Steps
-from polyarch.diagnosis.lab.stores import counted
 from polyarch.diagnosis.oracle.checkers.pages import order_difference, page_difference
 from polyarch.diagnosis.oracle.checkers.wording import told
+from polyarch.diagnosis.oracle.outages import counted
 from polyarch.diagnosis.oracle.usual.facts import Place
-from polyarch.runtimes.links.call_names import may_write
+from polyarch.runtimes.links.protocols.names import may_write
 
 _PLACE = "On a second instance"
 _ONE_TIMER = "Run the timer in one separate process, or let each instance claim its work atomically first."

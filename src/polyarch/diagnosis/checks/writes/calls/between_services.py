@@ -8,7 +8,7 @@ from __future__ import annotations
 from polyarch.diagnosis.oracle.aims import KILLED, LATE, REFUSED, SQLITE, Call
 from polyarch.diagnosis.oracle.usual.requests import Usual
 from polyarch.diagnosis.oracle.usual.sent import PUBLISHES, verb_of
-from polyarch.runtimes.links.call_names import MAIL
+from polyarch.runtimes.links.protocols.names import MAIL
 
 _DATABASES = ("PostgreSQL", "MySQL", "MariaDB", "MongoDB")
 """A queue in a table fails together with the data, which a lost request shows as well."""

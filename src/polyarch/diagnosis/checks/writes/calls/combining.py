@@ -6,7 +6,7 @@ from collections.abc import Collection, Sequence
 
 from polyarch.diagnosis.checks.writes.calls.results import Result
 from polyarch.diagnosis.oracle.aims import HELD, Aim
-from polyarch.runtimes.links.call_names import may_write
+from polyarch.runtimes.links.protocols.names import may_write
 
 
 def pairs_of_faults(results: Sequence[Result], ways: Collection[str]) -> list[tuple[Aim, Aim]]:

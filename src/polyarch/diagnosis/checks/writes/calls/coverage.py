@@ -12,7 +12,6 @@ from polyarch.diagnosis.findings.request_names import is_listed
 from polyarch.diagnosis.lab.runner.learning import Request
 from polyarch.diagnosis.lab.runner.perform import VisitRunner
 from polyarch.diagnosis.lab.runner.visits import Visitor
-from polyarch.diagnosis.lab.stores import counted
 from polyarch.diagnosis.oracle.aims import RACE
 from polyarch.diagnosis.oracle.call_records import (
     PROMISED,
@@ -26,7 +25,8 @@ from polyarch.diagnosis.oracle.call_records import (
 from polyarch.diagnosis.oracle.checkers.accounting import Write, account
 from polyarch.diagnosis.oracle.checkers.work import differences
 from polyarch.diagnosis.oracle.observation import Context, Observation
-from polyarch.runtimes.links.call_names import OPAQUE, may_write
+from polyarch.diagnosis.oracle.outages import counted
+from polyarch.runtimes.links.protocols.names import OPAQUE, may_write
 
 _WHY = {"late": "its work still waited in a queue", "missed": "the call could not be found again"}
 

@@ -30,7 +30,6 @@ from polyarch.diagnosis.findings.of_outages import NOT_TRIED, Repeat
 from polyarch.diagnosis.findings.record import RACE_ERROR, REPEATED_AMOUNT, Finding, Kind, Moment
 from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.runner.learning import Request
-from polyarch.diagnosis.lab.stores import counted
 from polyarch.diagnosis.oracle.aims import (
     AT_A_CALL,
     KILLED,
@@ -51,9 +50,9 @@ from polyarch.diagnosis.oracle.checkers.sequences import Edit
 from polyarch.diagnosis.oracle.checkers.wording import described, name_of
 from polyarch.diagnosis.oracle.checkers.work import differences
 from polyarch.diagnosis.oracle.observation import Observation
+from polyarch.diagnosis.oracle.outages import counted
 from polyarch.diagnosis.oracle.usual.facts import place_of
-from polyarch.runtimes.links.call_faults import DELIVERY
-from polyarch.runtimes.links.call_names import MAIL, may_write
+from polyarch.runtimes.links.protocols.names import DELIVERY, MAIL, may_write
 
 _ADVICE = {
     "retry": "The work is repeated: give each write a key, and ignore a key that was seen before.",

@@ -17,7 +17,7 @@ from polyarch.diagnosis.oracle.checkers.differences import is_a_token
 from polyarch.diagnosis.oracle.usual.facts import TIME, Place, place_of
 from polyarch.diagnosis.oracle.usual.requests import Usual
 from polyarch.diagnosis.oracle.usual.sent import verb_of
-from polyarch.runtimes.links.call_names import may_write
+from polyarch.runtimes.links.protocols.names import may_write
 
 _QUICK, _MOST = 4, 24
 """The most calls at which one pair is tried."""

@@ -13,7 +13,7 @@ from polyarch.diagnosis.oracle.checkers.work import Judgement, judge
 from polyarch.diagnosis.oracle.observation import Observation, Timed
 from polyarch.diagnosis.oracle.usual.facts import Kind
 from polyarch.diagnosis.oracle.usual.requests import Usual
-from polyarch.runtimes.links.call_names import MAIL
+from polyarch.runtimes.links.protocols.names import MAIL
 
 
 @dataclasses.dataclass

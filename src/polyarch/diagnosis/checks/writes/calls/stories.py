@@ -14,7 +14,7 @@ from polyarch.diagnosis.oracle.checkers.differences import Item
 from polyarch.diagnosis.oracle.checkers.races import Overlap, accepted_in
 from polyarch.diagnosis.oracle.observation import Observation
 from polyarch.diagnosis.oracle.usual.sent import verb_of
-from polyarch.runtimes.links.call_names import may_write
+from polyarch.runtimes.links.protocols.names import may_write
 
 _READS = 3
 """Any read of the table may be the check that the race has outdated.  More would bury the story."""

@@ -28,8 +28,7 @@ from polyarch.diagnosis.oracle.call_records import PROMISED, WRONG
 from polyarch.diagnosis.oracle.checkers.repeats import is_repaired_by_a_retry
 from polyarch.diagnosis.oracle.observation import Observation
 from polyarch.diagnosis.oracle.usual.facts import Kind
-from polyarch.runtimes.links.call_faults import DELIVERY
-from polyarch.runtimes.links.call_names import OPAQUE
+from polyarch.runtimes.links.protocols.names import DELIVERY, OPAQUE
 
 _ATTEMPTS = 4
 """Visits in which a fault must strike.  A new connection of a pool may speak differently at first."""

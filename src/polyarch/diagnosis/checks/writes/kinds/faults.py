@@ -38,7 +38,7 @@ from polyarch.diagnosis.oracle.observation import Observation
 from polyarch.diagnosis.oracle.usual.costs import service_of
 from polyarch.diagnosis.oracle.usual.facts import Kind, place_of
 from polyarch.diagnosis.oracle.usual.statements import transactions_of
-from polyarch.runtimes.links.call_names import OPAQUE
+from polyarch.runtimes.links.protocols.names import OPAQUE
 
 _MANY = 8
 """If a request has more writes, ``--quick`` breaks only the last of each transaction, and its commit."""
