@@ -13,7 +13,7 @@ LONGEST := $(addprefix tests/engine/test_containers.py::test_,the_shop_has_the_s
 		check_in_containers.py::test_a_power_cut facts_of_images.py::test_the_remedies) \
 	$(call commands_in,docker)
 docker-test: $(INSTALLED_DEV) $(FOR_ENGINE)/.installed-$(ENGINE) ## --on docker, on a private engine; needs root (ENGINE=podman)
-	$(ON_ENGINE) sh -c 'python tests/engine/images.py && python -m pytest -m "docker and not further" $(if $(BRIEF),$(addprefix --deselect ,$(LONGEST)) -k "not (conformance and another and kernel)") --durations 10 tests/engine tests/systems/test_markers.py'
+	$(ON_ENGINE) sh -c 'python tests/engine/images.py && python -m pytest -m "docker and not further" $(if $(BRIEF),$(addprefix --deselect ,$(LONGEST)) -k "not (conformance and another and kernel)") --durations 10 tests/engine tests/systems/test_markers.py tests/systems/test_markers_in_exports.py'
 
 docker-bench: install $(FOR_ENGINE)/.installed-$(ENGINE) ## Measure on that engine
 	$(ON_ENGINE) sh -c 'python tests/engine/images.py && python benchmarks/engine.py'

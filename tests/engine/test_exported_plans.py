@@ -47,12 +47,16 @@ def export(tmp_path, monkeypatch):
 def test_the_plan_has_a_balancer_replicas_and_a_standby_but_no_secret(export):
     made = export()
     text = Path("out/plan.yaml").read_text()
-    services = yaml.safe_load(text.replace("!reset []", "reset"))["services"]
-    assert services["web"] == {"deploy": {"replicas": 2}, "container_name": "reset", "ports": "reset"}
+    services = yaml.safe_load(text.replace("!reset []", "reset").replace("!override", ""))["services"]
+    assert services["web"] == {
+        "deploy": {"replicas": 2}, "container_name": "reset", "ports": "reset",
+        "networks": {"inner": {"aliases": ["notes"]}},
+    }  # fmt: skip
     assert services["worker"] == {"deploy": {"replicas": 2}}
     [port] = services["web-balancer"]["ports"]
     assert (port["host_ip"], int(port["published"]), port["target"]) == ("127.0.0.1", 8080, 8000)
-    assert services["db-standby"]["networks"] == services["web-balancer"]["networks"] == ["inner"]
+    assert services["db-standby"]["networks"] == ["inner"]
+    assert services["web-balancer"]["networks"] == ["inner", "plan-entrance"]
     assert "data:" not in str(services["db-standby"]["volumes"])
     everything = made.text() + "".join(file.read_text() for file in Path("out").iterdir())
     assert "correct-horse" not in everything
@@ -73,12 +77,12 @@ def test_force_replaces_only_what_an_export_has_written(export):
 @pytest.mark.parametrize(
     ("old", "new", "note"),
     [
-        ('"data:', '"./rows:', "db uses your present data in"),
-        ("{data: {}}", "{data: {external: true}}", "db uses your present data in data"),
+        ('"data:', '"./rows:', "starts without the contents of ./rows"),
         ("postgres:17", "mariadb:11", "db gets no standby"),
     ],
 )
 def test_it_says_where_the_file_is_not_the_plan(export, old, new, note):
+    Path("rows").mkdir()
     assert not any(note in said for said in export().notes)
     assert any(note in said for said in export(COMPOSE.replace(old, new), output="other").notes)
 
@@ -93,7 +97,9 @@ def test_an_obstacle_comes_first(export):
     [
         ({"to": "kubernetes"}, "only as a Compose file"),
         ({"text": COMPOSE.replace("worker:", "db-standby:")}, "has a db-standby already"),
-        ({"text": COMPOSE.replace("command: work", "network_mode: host")}, "worker cannot have replicas"),
+        ({"text": COMPOSE.replace("command: work", "network_mode: 'service:db'")}, "cannot have replicas"),
+        ({"text": COMPOSE.replace("command: work", "network_mode: host")}, "could reach your real data"),
+        ({"text": COMPOSE.replace("command: work", "volumes_from: ['container:db']")}, "remove that field"),
     ],
 )
 def test_what_cannot_be_exported_writes_nothing(export, given, error):

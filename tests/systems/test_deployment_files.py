@@ -71,4 +71,4 @@ def test_the_files_of_an_own_system_are_valid(project: Path, tmp_path: Path) -> 
     pa.run(file, quick=True).save(record)
     for to in VALIDATORS:
         pa.export(file, to=to, output=tmp_path / to, measured=record)
-        validate(to, *(tmp_path / to).iterdir())
+        validate(to, *(tmp_path / to).glob("*.yaml"))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Any, Literal
+from typing import Any, Literal, cast
 
 from polyarch.api.background import Progress, performed, reporting
 from polyarch.api.comparing import compare
@@ -20,6 +20,7 @@ from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.trial.trial import run as _run
 from polyarch.own_systems.readers.detect import described, is_compose_file, is_system
 from polyarch.own_systems.system import OwnSystem, settled
+from polyarch.own_systems.workload.job import Requests
 from polyarch.report.deploy.plan import Exported, Plan, export_choice, is_a_choice, sandbox_of
 
 
@@ -76,7 +77,11 @@ def _exported(plan: Plan, progress: Progress | None) -> Exported:
 
     def measure(tell: Progress | None) -> RunRecord | Diagnosis:
         (question,) = reporting([asked], tell)
-        return _run(question) if plan.own is None else diagnose(question, quick=True)
+        if plan.own is None:
+            return _run(question)
+        job = cast("Requests", question.job)
+        job.repeat_under_load(job.journey)
+        return diagnose(question, quick=True)
 
     run = plan.run
     if run is None and plan.described is None:

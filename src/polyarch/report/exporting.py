@@ -37,4 +37,4 @@ def _planned_document(made: Exported) -> Document:
     )
 
 
-_WORDS = {True: "yes", False: "no", None: "not tried"}
+_WORDS = {True: "yes", False: "no", None: "not known"}

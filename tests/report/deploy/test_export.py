@@ -54,7 +54,7 @@ def up(tmp_path: Path) -> Iterator[Callable[[dict[str, str | bytes]], str]]:
         system = json.loads(files["image/system.json"])
         assert system["hosts"] == {name: name for name in services}
         (tmp_path / "image/system.json").write_text(json.dumps({**system, "hosts": hosts}))
-        token = (tmp_path / services["api"]["env_file"]).read_text().split()[0].partition("=")[2]
+        token = (tmp_path / services["api"]["env_file"]).read_text().split()[-1].partition("=")[2]
         for name, service in services.items():
             (tmp_path / "data" / name).mkdir(parents=True)
             data = str(tmp_path / "data" / name)

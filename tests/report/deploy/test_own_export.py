@@ -85,10 +85,29 @@ def test_a_compose_file_becomes_objects_for_kubernetes(shop: Path, record: Path,
     assert db["volumeClaimTemplates"][0]["metadata"]["name"] == "db-0"
     assert db["template"]["spec"]["containers"][0]["readinessProbe"]["exec"]["command"][-1] == "pg_isready"
     assert found["Service", "db"]["spec"]["ports"][0]["port"] == 5432
-    assert [found["PodDisruptionBudget", name]["spec"]["maxUnavailable"] for name in ("web", "db")] == [0, 1]
+    assert [found["PodDisruptionBudget", name]["spec"]["maxUnavailable"] for name in ("web", "db")] == [0, 0]
     assert made.start[0].startswith("docker build -t shop-web -f ")
     assert " && ".join(made.start) in made.text().splitlines()
     assert any("photos is not mounted" in note for note in made.notes)
+
+
+@pytest.mark.parametrize(
+    ("part", "tolerates"),
+    [
+        ({"what": "PostgreSQL", "exercised": False}, None),
+        ({"what": "PostgreSQL", "exercised": True}, None),
+        ({"exercised": True}, None),  # it has a volume
+        ({"processes": 2, "exercised": False}, None),
+        ({"what": "MongoDB", "processes": 3, "exercised": True}, True),
+    ],
+)
+def test_a_store_may_be_drained_only_if_another_has_taken_over(shop, record, tmp_path, part, tolerates):
+    found = load(record, Diagnosis)
+    db = Part(**{"name": "db", "processes": 1, "ports": (5432,), "start_s": 0.5, **part})
+    msgspec.structs.replace(found, parts=(found.parts[0], db)).save(tmp_path / "other.json")
+    made = pa.export(shop, to="kubernetes", output=tmp_path / "out", measured=tmp_path / "other.json")
+    budget = objects(tmp_path / "out" / "kubernetes.yaml")["PodDisruptionBudget", "db"]
+    assert (made.tolerates.get("db"), budget["spec"]["maxUnavailable"]) == (tolerates, bool(tolerates))
 
 
 def test_passwords_are_in_a_file_that_nobody_else_can_read(shop: Path, record: Path, tmp_path: Path) -> None:

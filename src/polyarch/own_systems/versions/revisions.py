@@ -49,7 +49,8 @@ def _git(folder: Path, *words: str, given: bytes = b"") -> bytes:
     return ended.stdout
 
 
-def _paths(folder: Path, *words: str) -> list[str]:
+def git_paths(folder: Path, *words: str) -> list[str]:
+    """The paths that a command of Git prints with ``-z``."""
     return [os.fsdecode(path).rstrip("/") for path in _git(folder, *words).split(b"\0") if path]
 
 
@@ -84,9 +85,11 @@ def export(top: Path, commit: str, target: Path) -> Listing:
     entries = [*_entries(top, commit)]
     if len(entries) > _MOST_FILES or sum(entry.size for entry in entries) > _MOST_BYTES:
         raise ValueError(f"it is too large: the limits are {_MOST_FILES:,} files and {_MOST_BYTES >> 30} GB")
-    suspects = _paths(top, "diff-index", "--name-only", "--no-renames", "-z", commit, "--")
+    suspects = git_paths(top, "diff-index", "--name-only", "--no-renames", "-z", commit, "--")
     others = "ls-files", "-z", "--others", "--exclude-standard"
-    listing = Listing([*suspects, *_paths(top, *others)], _paths(top, *others, "--ignored", "--directory"))
+    listing = Listing(
+        [*suspects, *git_paths(top, *others)], git_paths(top, *others, "--ignored", "--directory")
+    )
     target.mkdir(parents=True, exist_ok=True)
     changed, from_git = {*suspects}, []
     for entry in entries:
@@ -105,7 +108,7 @@ def export(top: Path, commit: str, target: Path) -> Listing:
 
 
 def _entries(top: Path, commit: str) -> Iterator[_Entry]:
-    for line in _paths(top, "ls-tree", "-r", "-l", "-z", commit):
+    for line in git_paths(top, "ls-tree", "-r", "-l", "-z", commit):
         about, _, path = line.partition("\t")
         mode, _, id_, size = about.split()
         if path.startswith("/") or {"..", ".git"} & {*PurePosixPath(path).parts}:

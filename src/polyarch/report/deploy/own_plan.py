@@ -1,10 +1,11 @@
 """The winner of ``choose`` for a user's own application, as a Compose file that extends theirs.
 
-It copies no variable and no command, so it holds no secret.  It has a project name of its own, and with that
-its own containers and volumes."""
+It copies no variable and no command, so it holds no secret.  It shares no container, volume, network or
+writable folder with the user's own project."""
 
 from __future__ import annotations
 
+import hashlib
 import os
 from collections.abc import Iterator, Mapping, Sequence
 from importlib import resources
@@ -15,16 +16,22 @@ import yaml
 
 from polyarch.choosing.applications.layout import slug
 from polyarch.experiment.results.choice import Choice, RoleSize, role_in_words
-from polyarch.own_systems.description import Description, Service
+from polyarch.own_systems.description import WEB_SERVERS, Description, Service
 from polyarch.own_systems.readers.compose_merge import Sources
 from polyarch.own_systems.readers.located_yaml import Map
+from polyarch.own_systems.recognition import is_an_unknown_store
+from polyarch.own_systems.sandbox.engine.consent import check_kinds, hazards_in
 from polyarch.own_systems.spares import programs_in
+from polyarch.report.deploy.in_git import ignoring
+from polyarch.report.deploy.plan_data import COPIER, NEW_FILES, PlanData, literal
 from polyarch.report.figures import several
 
-MARK = "# Written by polyarch export.\n"
-"""The first line of each file.  Other files are never replaced."""
 FILE = "plan.yaml"
 _SOCKETS = "/var/run/postgresql"
+_ENTRANCE = "plan-entrance"
+"""The network of the balancers, which is the only one that leads outside."""
+_HARMLESS = "mounts", "files"
+"""The kinds of hazard that the plan removes."""
 _EXPORTED = "server", "consumer", "database", "switch"
 """The kinds of role that have a counterpart in the file."""
 
@@ -33,16 +40,21 @@ class _Reset:
     """Removes a field of the user's file."""
 
 
+class _Override(dict[str, Any]):
+    """Replaces a mapping of the user's file, instead of being merged with it."""
+
+
 class _Dumper(yaml.SafeDumper):  # type: ignore[misc]
     def ignore_aliases(self, data: Any) -> bool:
         return True
 
 
 _Dumper.add_representer(_Reset, lambda dumper, _: dumper.represent_sequence("!reset", [], flow_style=True))
+_Dumper.add_representer(_Override, lambda dumper, fields: dumper.represent_mapping("!override", dict(fields)))
 
 
 class PlanManifests:
-    """The files for one plan.  ``ValueError`` if a service cannot have replicas."""
+    """The files for one plan.  ``ValueError`` if a service cannot have replicas, or could reach real data."""
 
     def __init__(
         self,
@@ -55,18 +67,28 @@ class PlanManifests:
     ) -> None:
         assert choice.best is not None
         self.description, self.choice, self.roles = description, choice, choice.best.roles
-        self.project = f"{name}-plan"
+        assert description.project is not None
+        place = hashlib.sha256(os.fsencode(os.path.realpath(description.file))).hexdigest()[:6]
+        self.project = f"{name}-plan-{place}"
+        self.allowed = check_kinds(description.project.allow)
         self.told = Sources(Path(description.file), os.environ).project(overrides, with_ours=False)
         self.folder = os.path.relpath(folder.absolute(), Path(description.file).absolute().parent)
         """Compose resolves the paths of all files from the folder of the first."""
         self.services: dict[str, dict[str, Any]] = {}
         self.volumes: dict[str, dict[str, Any]] = {}
+        self.networks: dict[str, dict[str, Any]] = {}
         self.scripts: set[str] = set()
         self.sizes: dict[str, RoleSize] = {}
         """By service: the machines that the plan has for it."""
         self.notes = [f"first this must change: {obstacle}" for obstacle in choice.obstacles]
         self.notes += [f"it works with {name} only if {why}" for name, why in choice.conditions.items()]
         programs = programs_in(description, front)
+        stores = [one.declared_as for one in description.services if _is_a_store(one, description)]
+        declared = {name: told for name, told in self.told.map("services").items() if told}
+        self.data = PlanData(declared, stores, Path(description.root), self.folder)
+        for service_name, told in declared.items():
+            self._separate(service_name, told)
+        self._replace_resources()
         for service in description.services:
             if service.declared_as not in self.told.map("services"):
                 continue  # polyarch.yaml has added it
@@ -74,18 +96,74 @@ class PlanManifests:
                 self._replicate(service)
             elif service.what in ("PostgreSQL", "MySQL") and "database" in self.roles:
                 self._add_standbys(service, self.roles["database"])
+            if service.published and service.declared_as not in stores:
+                self._add_a_balancer(service)
         self.notes += self._gaps()
 
     def files(self) -> dict[str, str]:
         """The files to write, by name."""
-        plan = {"name": self.project, "services": self.services, "volumes": self.volumes}
+        services = {name: fields for name, fields in self.services.items() if fields}
+        plan = {
+            "name": self.project,
+            "services": services,
+            "volumes": self.volumes,
+            "networks": self.networks,
+        }
         text = yaml.dump({key: value for key, value in plan.items() if value}, None, _Dumper, sort_keys=False)
         scripts = resources.files(__package__)
         texts = {FILE: text} | {name: scripts.joinpath(name).read_text() for name in sorted(self.scripts)}
-        return {name: MARK + text for name, text in texts.items()}
+        if self.data.files:
+            texts[".gitignore"] = ignoring([NEW_FILES])
+        return texts
 
     def _told(self, service: Service) -> Map:
         return self.told.map("services").map(service.declared_as)
+
+    # -- apart from the user's project --------------------------------------------------------------------
+
+    def _separate(self, name: str, told: Map) -> None:
+        """Take from a service whatever it would share with the user's own containers."""
+        container = {**told, "volumes": [*told.map("volumes").values()]}
+        for hazard in hazards_in(container, (self.description.root, "")):
+            if hazard.kind not in (*self.allowed, *_HARMLESS):
+                remedy = f"consent with --allow {hazard.kind}" if hazard.kind else "remove that field"
+                raise ValueError(
+                    f"{told.at(hazard.field)}: {name} {hazard.what}, so the plan could reach your real "
+                    f"data: {remedy}"
+                )
+        shared = "container_name", "ports", "external_links"
+        fields: dict[str, Any] = {field: _Reset() for field in shared if field in told}
+        if (alias := told.get("container_name")) and not told.get("network_mode"):
+            networks = told.map("networks") or ["default"]
+            fields["networks"] = {str(network): {"aliases": [literal(alias)]} for network in networks}
+        if "socket" not in self.allowed and any(label.startswith("traefik.") for label in told.map("labels")):
+            fields["labels"] = {"traefik.enable": "false"}  # the user's Traefik would send it real requests
+        if mounts := self.data.mounts(name):
+            fields["volumes"] = mounts
+        if self.data.needs_the_copier(name):
+            fields["depends_on"] = {COPIER: {"condition": "service_completed_successfully"}}
+        self.services[str(name)] = fields
+
+    def _replace_resources(self) -> None:
+        for name, told in self.told.map("volumes").items():
+            options = (told or {}).get("driver_opts") or {}
+            in_memory = {key: literal(value) for key, value in options.items()}
+            self._add_a_volume(
+                str(name), {"driver_opts": in_memory} if options.get("type") == "tmpfs" else {}
+            )
+        for volume in self.data.volumes.values():
+            self._add_a_volume(self._unused(volume))
+        if self.data.prepared:
+            self.services[self._unused(COPIER)] = self.data.copier(self._script("copy.sh"))
+        for name in dict.fromkeys(["default", *map(str, self.told.map("networks"))]):
+            network = _Override(name=f"{self.project}_{name}", internal="network" not in self.allowed)
+            if subnets := self.told.map("networks").map(name).map("ipam").get("config"):
+                network["ipam"] = {"config": [{"subnet": str(one["subnet"])} for one in subnets]}
+            self.networks[name] = network
+
+    def _add_a_volume(self, name: str, fields: Mapping[str, Any] | None = None) -> None:
+        """Its name holds even if ``COMPOSE_PROJECT_NAME`` names the user's own project."""
+        self.volumes[name] = _Override(name=f"{self.project}_{name}", **(fields or {}))
 
     # -- replicas -----------------------------------------------------------------------------------------
 
@@ -101,10 +179,9 @@ class PlanManifests:
         has_an_address = any(one and one.get("ipv4_address") for one in told.map("networks").values())
         if has_an_address or told.get("network_mode"):
             raise ValueError(f"{service.place()}: {name} cannot have replicas with a fixed network address")
-        removed = {field: _Reset() for field in ("container_name", "scale", "ports") if field in told}
-        self.services[name] = {"deploy": {"replicas": role.machines}, **removed}
-        if service.published:
-            self._add_a_balancer(service)
+        self.services[name]["deploy"] = {"replicas": role.machines}
+        if "scale" in told:
+            self.services[name]["scale"] = _Reset()
         mounts = told.map("volumes").items()
         if shared := [path for path, one in mounts if one.get("source") and not one.get("read_only")]:
             self.notes.append(f"the replicas of {name} share {several(shared)}, as separate machines do not")
@@ -116,12 +193,15 @@ class PlanManifests:
         kept = [one for one in entries if one["target"] == port and one.get("protocol", "tcp") == "tcp"]
         if len(kept) < len(entries):
             self.notes.append(f"only port {port} of {name} stays published, and it must speak plain HTTP")
+        self.networks[_ENTRANCE] = {"name": f"{self.project}_{_ENTRANCE}"}
+        beside = self._beside(service)
         self.services[self._unused(f"{name}-balancer")] = {
             "image": "nginx:alpine",
             "entrypoint": ["sh", "/balancer.sh", name, str(port)],
             "volumes": [self._script("balancer.sh")],
             "ports": [dict(one) for one in kept],
-            **self._beside(service),
+            **beside,
+            "networks": [*beside.get("networks", ["default"]), _ENTRANCE],
         }
 
     # -- standbys -----------------------------------------------------------------------------------------
@@ -136,14 +216,13 @@ class PlanManifests:
             self.notes.append(f"{name} gets no standby: only an image of PostgreSQL can have one here")
             return
         sockets = f"{name}-sockets"
-        self.volumes[sockets] = {}
-        self.services[name] = {"volumes": [f"{sockets}:{_SOCKETS}"]}
-        if "container_name" in told:
-            self.services[name]["container_name"] = _Reset()
+        self._add_a_volume(self._unused(sockets))
+        mounts = [mount for mount in self.services[name].get("volumes", ()) if mount["target"] != _SOCKETS]
+        self.services[name]["volumes"] = [*mounts, f"{sockets}:{_SOCKETS}"]
         user = (service.environment.get("POSTGRES_USER") or "postgres").replace("$", "$$")
         for number in range(1, role.machines):
             standby = self._unused(f"{name}-standby" if number == 1 else f"{name}-standby-{number}")
-            self.volumes[standby] = {}
+            self._add_a_volume(standby)
             self.sizes[standby] = self.sizes[name]
             self.services[standby] = {
                 "image": str(told["image"]),
@@ -183,21 +262,13 @@ class PlanManifests:
     def _gaps(self) -> Iterator[str]:
         """How the file differs from the plan."""
         yield "Compose runs all of it on one machine, so it does not survive the loss of that machine"
+        if "network" not in self.allowed:
+            yield "its services cannot reach any host outside it; --allow network lets them"
         left = [role_in_words(name) for name, role in self.roles.items() if role.kind not in _EXPORTED]
         if left:
             yield f"these parts of the plan are left out: {several(left)}"
-        for service in self.description.services:
-            if service.what and service.declared_as in self.told.map("services"):
-                yield from self._data_outside(service)
+        yield from self.data.notes()
 
-    def _data_outside(self, service: Service) -> Iterator[str]:
-        for mount in self._told(service).map("volumes").values():
-            source = mount.get("source") or ""
-            volume = self.told.map("volumes").map(source)
-            has_its_own_name = volume.get("name") not in (None, f"{self.told.get('name')}_{source}")
-            is_a_folder = mount.get("type") == "bind" and not os.path.isfile(source)
-            if not mount.get("read_only") and (is_a_folder or volume.get("external") or has_its_own_name):
-                yield (
-                    f"{service.declared_as} uses your present data in {source}: stop your own "
-                    "containers before you start the plan"
-                )
+
+def _is_a_store(service: Service, description: Description) -> bool:
+    return service.what not in ("", *WEB_SERVERS) or is_an_unknown_store(service, description)

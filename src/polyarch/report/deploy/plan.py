@@ -18,6 +18,8 @@ from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.choice import Choice
 from polyarch.experiment.results.environment import Environment, environment
+from polyarch.experiment.results.files import write_file
+from polyarch.experiment.results.outputs import NEW
 from polyarch.experiment.results.run import BlastRadius, Comparison, RunRecord, load, loads
 from polyarch.experiment.results.stored import DIAGNOSIS, RECORD, Format
 from polyarch.experiment.settings.paths import check_folder, check_readable
@@ -27,6 +29,7 @@ from polyarch.own_systems.system import OwnSystem
 from polyarch.report.deploy import own_plan
 from polyarch.report.deploy.architectures import Manifests, Target, asked_for
 from polyarch.report.deploy.folder import check_export, write_export
+from polyarch.report.deploy.in_git import ignoring, is_tracked
 from polyarch.report.deploy.services import OwnManifests
 from polyarch.runtimes.local.deployed import GATEWAY, PORTS
 
@@ -114,7 +117,7 @@ def _chosen_requests(described: Deployed) -> dict[str, dict[str, str]]:
 def tolerance(cards: Sequence[BlastRadius]) -> dict[str, bool]:
     """By role, whether the system continued to work without one of its processes."""
     return {
-        card.role: not (card.single_point_of_failure or card.withheld)
+        card.role: not (card.single_point_of_failure or card.withheld or card.partly)
         for card in cards
         if card.way == "crash"
     }
@@ -177,6 +180,10 @@ def export_choice(
     made = own_plan.PlanManifests(own.description, own.front_service, name, choice, folder, overrides)
     files, source = made.files(), Path(own.file)
     write_export(folder, files)
+    for database in (folder / name for name in made.data.files.values()):
+        if not database.exists():  # an earlier rehearsal keeps its data, as in its volumes
+            write_file(database, "", NEW)
+            database.chmod(0o666)  # the container may run as any user
     words = ["docker", "compose", "-p", made.project]  # .env may name the user's own project
     for path in source, *overrides_of(source), *map(Path, overrides), folder / own_plan.FILE:
         words += ["-f", str(path)]
@@ -220,6 +227,10 @@ class Plan:
             self.measured = f"while each service was killed {where}"
         self.folder = folder_for(output, self.name, to, force)
         names = ["measured.yaml"] if self.own and to == "compose" else [f"{to}.yaml", Manifests.secret[to]]
+        if Manifests.secret[to] in names:
+            names.append(".gitignore")
+            if is_tracked(secret := self.folder / Manifests.secret[to]):
+                raise BadUse(f"Git tracks {secret}, which would get secrets: untrack it first")
         check_export(self.folder, names if self.own else [*names, "image/Dockerfile", "image/system.json"])
         if measured is not None:
             self.run = self._read(Path(measured)) if self.own is None else _read_diagnosis(measured, self.own)
@@ -259,7 +270,7 @@ class Plan:
             assert self.own is not None
             overrides = self.own.overrides.splitlines()
             made = OwnManifests(self.own.description, self.name, run, os.environ, overrides)
-            requests, tolerates = made.requests, tolerance(run.failures)
+            requests, tolerates = made.requests, made.tolerates
             source = Path(self.own.file)
             title, builds, notes = source.name, made.builds, made.notes  # `files` fills both lists
             # -f hides the default override file
@@ -290,8 +301,11 @@ class Plan:
                     "a process of nodes has one thread, so it uses only one of them"
                 )
             compose = shlex.quote(f"{self.folder}/compose.yaml")
-        files = made.files(self.to)
-        write_export(self.folder, files, private=Manifests.secret[self.to])
+        files, secret = made.files(self.to), Manifests.secret[self.to]
+        if secret in files:
+            files = {".gitignore": ignoring([secret]), **files}
+            notes.append(f"{self.folder / secret} holds secrets: Git ignores it, but docker build does not")
+        write_export(self.folder, files, private=secret)
         start = {
             "compose": (f"docker compose -f {compose} up --build",),
             "kubernetes": (*builds, f"kubectl apply -f {shlex.quote(str(self.folder))}"),

@@ -16,15 +16,17 @@ from pathlib import Path
 from typing import Any, Literal, NamedTuple
 
 from polyarch.diagnosis.findings.record import Diagnosis
-from polyarch.own_systems.description import Description, Service
+from polyarch.own_systems.description import WEB_SERVERS, Description, Service
 from polyarch.own_systems.readers.compose_fields import aliases_of
 from polyarch.own_systems.readers.compose_merge import Resolved, Sources
 from polyarch.own_systems.readers.compose_values import as_texts, command_words
 from polyarch.own_systems.readers.variables import read_variables
 from polyarch.report.deploy import kubernetes
 from polyarch.report.deploy.architectures import Target, asked_for, reservations, yaml_text
+from polyarch.report.deploy.in_git import kept_files
 from polyarch.report.deploy.own_containers import container_settings, left_out, pod_settings
 from polyarch.report.deploy.own_secrets import Secrets
+from polyarch.report.deploy.plan_data import is_sqlite
 
 _LARGE = 500_000
 """Maximum size of a file in a ConfigMap, in bytes."""
@@ -42,6 +44,22 @@ def requests_of(found: Diagnosis) -> dict[str, dict[str, str]]:
     return requests
 
 
+def tolerance_of(found: Diagnosis, description: Description) -> dict[str, bool]:
+    """By service, whether the system works without one of its processes.  A service is missing if the run
+    has not shown that: no request reached it, or it has the only copy of data that others may need."""
+    parts = {part.name: part for part in found.parts}
+    with_volumes = {s.name for s in description.services if any(not one.source for one in s.volumes)}
+    tolerates = {}
+    for card in (card for card in found.failures if card.way == "crash" and card.role in parts):
+        part = parts[card.role]
+        keeps_data = part.what not in ("", *WEB_SERVERS) or part.name in with_volumes
+        if card.single_point_of_failure or card.withheld:
+            tolerates[part.name] = False
+        elif part.exercised is not False and (part.processes > 1 or (part.exercised and not keeps_data)):
+            tolerates[part.name] = True
+    return tolerates
+
+
 class OwnManifests:
     """The files for one system."""
 
@@ -55,7 +73,7 @@ class OwnManifests:
     ) -> None:
         """``variables``: those that the Compose file may refer to.  ``overrides``: further Compose files."""
         self.name = name
-        self.found = found
+        self.tolerates = tolerance_of(found, description)
         self.requests = requests_of(found)
         sources = Sources(Path(description.file), variables)
         self.variables = sources.variables
@@ -200,10 +218,7 @@ class OwnManifests:
             self.notes.append(
                 f"{name} is not published outside the cluster: kubectl port-forward service/{name} :{port}"
             )
-        if card := next((f for f in self.found.failures if f.role == part.name and f.way == "crash"), None):
-            yield kubernetes.disruption_budget(
-                name, labels, tolerates=not (card.single_point_of_failure or card.withheld)
-            )
+        yield kubernetes.disruption_budget(name, labels, tolerates=self.tolerates.get(part.name, False))
 
     def _build(self, name: str, image: str, build: Any) -> None:
         context = str(build["context"])
@@ -242,6 +257,8 @@ class OwnManifests:
                     yield str(target), "disk"
             elif kind == "bind" and not os.path.lexists(source) and not source.endswith(".sock"):
                 yield str(target), "disk"  # Docker would create an empty folder
+            elif kind == "bind" and is_sqlite(Path(source)):
+                self.notes.append(f"{name}: the database {source} is not exported: give its folder a volume")
             elif kind == "bind" and (file := _read(source)):
                 yield str(target), file
             else:
@@ -297,7 +314,8 @@ def _read(source: str) -> _File | None:
     path = Path(source)
     if not path.is_file() or (about := path.stat()).st_size >= _LARGE:
         return None
-    return _File(path.name, path.read_bytes(), not about.st_mode & 0o044, bool(about.st_mode & 0o100))
+    is_private = not about.st_mode & 0o044 or kept_files(path) == []  # what Git ignores stays out of it
+    return _File(path.name, path.read_bytes(), is_private, bool(about.st_mode & 0o100))
 
 
 def _udp_ports(told: Any) -> list[int]:

@@ -10,11 +10,14 @@ if [ ! -d $data ]; then
     until pg_isready --quiet --host "$1"; do sleep 1; done
     rm -rf $data.new
     pg_basebackup --host /primary --username "$2" --pgdata $data.new --write-recovery-conf --checkpoint fast
-    # It would not start with lower limits than the primary has.
-    psql --host /primary --username "$2" --dbname postgres --no-align --tuples-only --command "
-        SELECT format('%s = %L', name, setting) FROM pg_settings
-        WHERE source = 'command line' AND (name LIKE 'max\_%' OR name = 'shared_preload_libraries')
-    " >> $data.new/postgresql.auto.conf
+    printf "\ninclude = '/standby/limits.conf'\n" >> $data.new/postgresql.conf
     mv $data.new $data
+fi
+# It would not start with lower limits than the primary has.  If the primary is down, the last ones stay.
+if psql --host /primary --username "$2" --dbname postgres --no-align --tuples-only --command "
+    SELECT format('%s = %L', name, setting) FROM pg_settings
+    WHERE context = 'postmaster' AND (name LIKE 'max\_%' OR name = 'shared_preload_libraries')
+" > /standby/limits.new; then
+    mv /standby/limits.new /standby/limits.conf
 fi
 exec postgres -D $data

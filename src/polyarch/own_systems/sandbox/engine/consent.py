@@ -55,7 +55,7 @@ def is_inside(path: Path, root: str, old_tree: str = "") -> bool:
 def hazards_of(service: Service, project: Project, root: str) -> list[Hazard]:
     """The fields of a service that the user has not consented to."""
     allowed = check_kinds(project.allow)
-    hazards = _hazards(service.container, (root, project.old_tree))
+    hazards = hazards_in(service.container, (root, project.old_tree))
     return [hazard for hazard in hazards if hazard.kind not in allowed]
 
 
@@ -70,7 +70,8 @@ def refusals(description: Description) -> list[str]:
     ]
 
 
-def _hazards(container: Mapping[str, Any], roots: tuple[str, str]) -> Iterator[Hazard]:
+def hazards_in(container: Mapping[str, Any], roots: tuple[str, str]) -> Iterator[Hazard]:
+    """The fields of a service's definition that reach beyond its containers."""
     build, reserved = container.get("build", {}), container.get("deploy", {}).get("resources", {})
     hooks = [hook for key in ("pre_start", "post_start", "pre_stop") for hook in container.get(key, ())]
     if container.get("privileged") or any(hook.get("privileged") for hook in hooks):
