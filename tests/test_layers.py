@@ -262,6 +262,7 @@ def test_the_oracle_needs_no_sandbox_and_no_clock() -> None:
     records += "own_systems.sandbox.messages", "own_systems.sandbox.operations"  # records and interfaces
     records += "runtimes.links.protocols.names", "runtimes.links.protocols.private"  # the names of calls
     records += ("own_systems.workload.markup",)  # the tags of a page
+    records += ("own_systems.workload.user.KEPT",)
     allowed = ("polyarch.core", *(f"polyarch.{name}" for name in records))
     for path in (SOURCE / "diagnosis" / "oracle").rglob("*.py"):
         for node in ast.walk(ast.parse(path.read_text())):
