@@ -11,7 +11,7 @@ def test_run_takes_tests_and_remembers_them_for_its_commands(tmp_path, monkeypat
     (tmp_path / "Procfile").write_text("web: python3 -m http.server")
 
     def examine(asked, *_):
-        return asked.traffic, given_options()
+        return asked.tests, given_options()
 
     monkeypatch.setattr("polyarch.api.examining.Examination.run", examine)
-    assert pa.run(tmp_path / "Procfile", tests="pytest e2e") == ("pytest e2e", {"traffic": "pytest e2e"})
+    assert pa.run(tmp_path / "Procfile", tests="pytest e2e") == ("pytest e2e", {"tests": "pytest e2e"})

@@ -45,7 +45,7 @@ ARGUMENTS = {
 }
 NOT_OUTPUTS = {
     "--architectures", "--ask", "--audit", "--bin", "--expect", "--fault", "--initial", "--latency",
-    "--nodes", "--parts", "--tests", "--trace", "--traffic", "--words", "--workload",
+    "--nodes", "--parts", "--tests", "--trace", "--words", "--workload",
 }  # fmt: skip
 """With these, a command may begin its work.  Every other option is tried, so a new one is covered too."""
 

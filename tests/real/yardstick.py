@@ -64,7 +64,7 @@ def measure(choice, keep):
     check_out(name, folder)
     user = shlex.join([sys.executable, str(HERE / "users.py"), name])
     yield broken(name, folder, "tests", *system, "--tests", user)
-    status = polyarch(folder, "init.txt", "init", *system, "--traffic", user, "-o", "draft.yaml")
+    status = polyarch(folder, "init.txt", "init", *system, "--tests", user, "-o", "draft.yaml")
     if status or "--tests ended" in (folder / "init.txt").read_text():
         yield ["file", "no draft"], False
         return

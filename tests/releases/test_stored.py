@@ -91,9 +91,11 @@ def test_a_program_runs(python, program):
 @pytest.mark.systems
 @pytest.mark.parametrize("release", [*OLDER, "ebd8828f"])
 def test_the_files_and_programs_of_a_release_work(release):
+    file = STORED / release / "check.sh"
+    script = file.read_text().replace("--traffic", "--tests")  # an upgrade step of 0.7.0
     path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
     done = subprocess.run(
-        ["bash", STORED / release / "check.sh"],
+        ["bash", "-c", script, file],
         env=os.environ | {"PATH": path},
         capture_output=True,
         text=True,

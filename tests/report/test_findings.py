@@ -229,7 +229,7 @@ def test_not_even_a_finding_in_the_cache_holds_a_command(tmp_path, monkeypatch):
         "request": "",
     }
     (file := tmp_path / "polyarch/findings/down-web-123abc.json").parent.mkdir(parents=True)
-    for changed in {"options": {"traffic": "true"}}, {"system": "$ true"}:
+    for changed in {"options": {"tests": "true"}}, {"system": "$ true"}:
         file.write_text(json.dumps(saved | changed))
         with pytest.raises(pa.BadUse, match=" must "):
             pa.replay("down-web-123abc")
@@ -254,11 +254,11 @@ def test_one_line_that_races_in_two_requests_is_one_finding():
 
 def test_a_long_command_becomes_a_short_one_without_its_secret(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / ("long " * 20)))
-    short = in_a_script("echo --traffic 'a; $b' --password Hunter2-secret")
+    short = in_a_script("echo --tests 'a; $b' --password Hunter2-secret")
     assert len(short) <= 78
     assert "Hunter2" not in next(tmp_path.rglob("*.sh")).read_text()
     assert subprocess.run(short, shell=True).returncode == 3
-    assert subprocess.check_output(f"{short} mine", shell=True) == b"--traffic a; $b --password mine\n"
+    assert subprocess.check_output(f"{short} mine", shell=True) == b"--tests a; $b --password mine\n"
 
 
 def test_a_finding_needs_no_long_command_to_be_saved():

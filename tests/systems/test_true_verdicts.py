@@ -324,7 +324,7 @@ def test_buying():
 @pytest.mark.further
 def test_the_users_own_tool_sends_the_requests(project, tmp_path, script, command):
     (file := tmp_path / "test_users.py").write_text(script)
-    found = run(project, {"web": WEB, "store": REDIS}, traffic=command.format(file), parts="store")
+    found = run(project, {"web": WEB, "store": REDIS}, tests=command.format(file), parts="store")
     assert [(asked.request, asked.reaches) for asked in found.proof.asked] == [
         ("GET /count", ("web", "store"))
     ]

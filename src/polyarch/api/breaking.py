@@ -97,7 +97,7 @@ def break_(
         )
     asked = Examination(
         quick=quick or not (all or fault_kinds or call), parts=parts, fault_kinds=fault_kinds, call=call,
-        time_limit=time_limit, traffic=None, baseline=baseline, fix=False, save_fix=None, junit=junit,
+        time_limit=time_limit, tests=None, baseline=baseline, fix=False, save_fix=None, junit=junit,
         summary=summary, sarif=sarif, workers=workers, fail_on=fail_on, moves=as_ or (),
     )  # fmt: skip
 

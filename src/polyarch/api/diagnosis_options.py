@@ -21,7 +21,7 @@ class DiagnosisOptions:
     parts: str | Sequence[str]
     fault_kinds: str | Sequence[str]
     time_limit: float | str | None
-    traffic: str | None
+    tests: str | None
     baseline: str | Path | None
     fix: bool
     save_fix: str | Path | None

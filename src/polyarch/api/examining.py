@@ -77,8 +77,8 @@ class Examination(DiagnosisOptions):
             check_file(option, file, output)
             if str(file) == "-":
                 raise BadUse(f"{option} takes a file, not -")
-        if self.traffic and (cast("Requests", question.job).ask or question.rate):
-            raise BadUse("--traffic brings its own requests: give neither --ask nor --rate with it")
+        if self.tests and (cast("Requests", question.job).ask or question.rate):
+            raise BadUse("--tests brings its own requests: give neither --ask nor --rate with it")
 
     def _scope(self, question: Question) -> Scope:
         system = cast("OwnSystem", question.architecture)
@@ -106,7 +106,7 @@ class Examination(DiagnosisOptions):
             quick=self.quick,
             call=str(parse_call(self.call)) if self.call else "",
             seconds=limit,
-            traffic=self.traffic or "",
+            traffic=self.tests or "",
             baseline=read_baseline(self.baseline) if self.baseline else None,
             repeat=functools.partial(self._command, question),
         )
@@ -127,13 +127,13 @@ class Examination(DiagnosisOptions):
                 "baseline",
                 "call",
                 "workers",
-                "tests",
                 "browse",
                 "explore",
                 "all",
                 "fail_on",
             )
         ) | {
+            "tests": self.tests,
             "parts": part,
             "fault_kinds": way,
         }
@@ -158,7 +158,7 @@ class Examination(DiagnosisOptions):
             return in_words(
                 lambda: diagnose(question, early=early, scope=rest),
                 lambda one: with_saved_findings(
-                    one, question, writes.steps if job.follows_the_journey else ()
+                    one, question, writes.steps if job.follows_the_journey else (), tests=self.tests
                 ),
             )
 

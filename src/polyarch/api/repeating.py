@@ -53,7 +53,7 @@ def repeat_finding(given: Path, *own: str | Path, progress: Progress | None, **p
     since = parameters.pop("since", None)
     if (saved.move in STAGES) != (since is not None):
         raise BadUse("--since must name the old version for a finding about an upgrade, and only for that")
-    scope = _scope(saved, parameters.pop("traffic", ""))
+    scope = _scope(saved, parameters.pop("tests", ""))
     with one_line():
         values = {
             name: kind(parameters.pop(name)) for name, kind in _CONDITIONS.items() if name in parameters

@@ -67,7 +67,6 @@ def run(
     workers: int | str | None = None,
     time_limit: float | str | None = None,
     tests: str | None = None,
-    traffic: str | None = None,
     baseline: str | Path | None = None,
     fail_on: Literal["error", "warning"] | None = None,
     fix: bool = False,
@@ -99,9 +98,8 @@ def run(
     likeliest races), on ``workers`` copies side by side.  With a duration, clients, a
     trace or faults it runs only these.  ``ask`` specifies the users' requests.  ``early`` is called with the
     costs of requests as soon as they are known, before any fault.  ``parts`` and ``fault_kinds`` choose the
-    experiments, of which none begins after ``time_limit`` (30 minutes).  ``tests``, also called ``traffic``,
-    is a command that sends requests to ``$POLYARCH_URL``.  ``baseline``: an earlier record; only findings
-    that it lacks fail the run.
+    experiments, of which none begins after ``time_limit`` (30 minutes).  ``tests`` is a command that sends
+    requests to ``$POLYARCH_URL``.  ``baseline``: an earlier record; only findings that it lacks fail the run.
     ``fix`` tries the remedies that are configuration, and ``save_fix`` keeps them as an override file.
     ``junit`` and ``summary`` (Markdown, appended) are files for the page of a CI.  Requests that write also
     get a fault at each of their calls; ``call`` chooses one call, as a finding names it, and nothing else.
@@ -118,7 +116,7 @@ def run(
             parameters, workers = {**parameters, "workers": workers}, None  # a parameter of that name
         diagnosing = DiagnosisOptions(
             quick=quick, parts=parts, fault_kinds=fault_kinds, time_limit=time_limit, baseline=baseline,
-            traffic=tests or traffic, fix=fix, save_fix=save_fix, junit=junit, summary=summary, call=call,
+            tests=tests, fix=fix, save_fix=save_fix, junit=junit, summary=summary, call=call,
             workers=workers, sarif=sarif, fail_on=fail_on,
         )  # fmt: skip
         question = resolve.question(architecture, job, conditions, parameters)

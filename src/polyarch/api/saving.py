@@ -28,7 +28,7 @@ from polyarch.own_systems.system import OwnSystem
 from polyarch.own_systems.workload.messages.known import PROTOCOLS
 from polyarch.own_systems.workload.secrets import private_folder
 
-_NEVER_SAVED = ("allow", "overrides", "resend", "traffic", "since")
+_NEVER_SAVED = ("allow", "overrides", "resend", "since")
 """They grant or run something, so they stay in the command."""
 _LINE = 78
 """Characters of a command that fits a terminal with its indentation."""
@@ -40,10 +40,14 @@ def with_saved_findings(
     journey: Sequence[dict[str, Any]] = (),
     *,
     in_the_project: bool = False,
+    tests: str | None = None,
 ) -> Diagnosis:
     """The record, in which each finding has its short command.  Without a file, it keeps its long one.
-    ``in_the_project``: whether the files go there, and not into the cache."""
+    ``in_the_project``: whether the files go there, and not into the cache.  ``tests``: the command that was
+    the load."""
     saver = _Saver(found, question, journey, in_the_project)
+    if tests:
+        saver.options["tests"] = tests
     try:
         return replace(found, findings=tuple(map(saver.save, found.findings or ())))
     except OSError as error:

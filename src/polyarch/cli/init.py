@@ -30,12 +30,9 @@ def init_(
     browse: Annotated[
         bool, Option(help="Print an address, and record what you do there.", negative=())
     ] = False,
-    traffic: Annotated[
+    tests: Annotated[
         str | None,
-        Option(
-            name=("--tests", "--traffic"),
-            help="Record a command that sends requests to $POLYARCH_URL, such as 'pytest e2e'.",
-        ),
+        Option(help="Record a command that sends requests to $POLYARCH_URL, such as 'pytest e2e'."),
     ] = None,
     ask: Annotated[Path | None, Option(help="Take the recording from this HAR file.")] = None,
     on: Annotated[
@@ -52,10 +49,10 @@ def init_(
     the journey, for polyarch break.  Steps that can be repeated also become visits, which are the load for
     outages and for polyarch scale.  The journey is replayed on a fresh copy, and no file is replaced.
     """
-    ways = browse + (traffic is not None) + (ask is not None)
+    ways = browse + (tests is not None) + (ask is not None)
     if ways > 1:
         raise BadUse("give only one of --browse, --tests and --ask")
-    if traffic is not None and not traffic.strip():
+    if tests is not None and not tests.strip():
         raise BadUse("--tests takes a command, such as 'pytest e2e'")
     from polyarch.api.drafting import draft_from_use
     from polyarch.api.showing import until_enter
@@ -63,7 +60,7 @@ def init_(
     given = {"front": front, "allow": allow, "resend": resend}
     parameters = {name: value for name, value in given.items() if value}
     with progress(quiet=False) as tell:
-        shown = traffic or ask or (until_enter if browse else None)
+        shown = tests or ask or (until_enter if browse else None)
         drafted = draft_from_use(system, output, shown, on=on, parameters=parameters, progress=tell)
     out = console()
     for line in _told(drafted, {"on": on, "allow": allow, "resend": resend or None}):

@@ -48,12 +48,9 @@ class Examination:
     time_limit: Annotated[
         str | None, Option(help="Stop starting new experiments after this time.  [default: 30min]")
     ] = None
-    traffic: Annotated[
+    tests: Annotated[
         str | None,
-        Option(
-            alias="--tests",
-            help="A command that is repeated as the load on $POLYARCH_URL, such as 'pytest e2e'.",
-        ),
+        Option(help="A command that is repeated as the load on $POLYARCH_URL, such as 'pytest e2e'."),
     ] = None
     baseline: Annotated[
         str | None, Option(help="An earlier --json record: fail only for findings that are new or worse.")

@@ -19,8 +19,6 @@ T = TypeVar("T")
 _OUTPUTS = ("record", "junit", "summary", "sarif", "save_fix", "output", "describe", "logs", "view")
 """Never kept, because a suggestion must not overwrite what the first command wrote."""
 _FLAGS = {"faults": "fault", "final": "audit"}
-_SYNONYMS = {"tests": "traffic"}
-"""A function that takes both of these keywords remembers the second."""
 _REPEATED = ("fault", "churn", "ask", "expect")
 """Options that are repeated for each value.  Others take several values in one word."""
 
@@ -30,7 +28,6 @@ _given: ContextVar[Mapping[str, Any]] = ContextVar("given")
 def remembering_options(verb: Callable[P, T]) -> Callable[P, T]:
     """A function of the API, during which ``suggested`` knows the options that differ from its defaults."""
     known = inspect.signature(verb).parameters
-    synonyms = {name: first for name, first in _SYNONYMS.items() if first in known}
 
     def is_option(name: str, value: Any) -> bool:
         if name in _OUTPUTS or callable(value):
@@ -41,9 +38,7 @@ def remembering_options(verb: Callable[P, T]) -> Callable[P, T]:
 
     @functools.wraps(verb)
     def remembering(*arguments: P.args, **keywords: P.kwargs) -> T:
-        given = {
-            synonyms.get(name, name): value for name, value in keywords.items() if is_option(name, value)
-        }
+        given = {name: value for name, value in keywords.items() if is_option(name, value)}
         token = _given.set(given)
         try:
             return verb(*arguments, **keywords)

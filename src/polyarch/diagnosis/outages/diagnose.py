@@ -342,7 +342,7 @@ class Examiner(Auditor):
 
     def _note_omissions(self, planned: Sequence[Experiment]) -> None:
         if impossible := [way for way in self.scope.ways if way in EVENTS and not can_happen(self.load, way)]:
-            where = "with --traffic" if self.subject.operations else "on a cluster"
+            where = "with --tests" if self.subject.operations else "on a cluster"
             self.remarks.append(f"these cannot be tried {where}: {', '.join(impossible)}")
         if not planned and not self.scope.call:
             self.undecided.append(NOTHING_APPLIES)

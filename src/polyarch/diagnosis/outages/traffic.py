@@ -72,7 +72,7 @@ class Traffic(Users):
         if not self.history and not self.set_aside:
             last = words_of("".join(self.log.read_text(errors="replace").strip().splitlines()[-1:]))
             raise SessionError(
-                f"--traffic: {self.command!r} sent no HTTP request to $POLYARCH_URL"
+                f"--tests: {self.command!r} sent no HTTP request to $POLYARCH_URL"
                 f"{f' ({last})' if last else ''}; its output is in {self.log}"
             )
         first = next((at for at, done in enumerate(self.history) if done.outcome == "ok"), 0)

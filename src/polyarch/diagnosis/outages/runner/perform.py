@@ -48,7 +48,7 @@ class Runner:
         is_wanted = wants_calls and any(caller != CLIENT for caller, _ in self.load.system.links)
         if not isinstance(users, Scripted) or self.trial.question.runtime == "cluster":
             if is_wanted:
-                self.limits = ["Faults at single calls work neither with --traffic nor on a cluster."]
+                self.limits = ["Faults at single calls work neither with --tests nor on a cluster."]
         elif is_wanted or any(map(names_a_write, users.scripts)):
             self.limits = []
             self.trial.phase("learning what each request changes")
