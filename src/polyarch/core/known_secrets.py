@@ -2,7 +2,9 @@
 
 Most values are masked wherever they stand.  A *common* value, such as the password ``admin`` or a PIN, is
 also a word or a figure of Polyarch's own sentences.  It is masked everywhere in users' data.  In a sentence,
-it is masked only where data is quoted: in a request, a call, a key or quotation marks."""
+it is masked only where data is quoted: in a request, a call, a key or quotation marks.  A common password of
+the system's own files, such as ``postgres``, often names its hosts, folders and keys too.  It stays readable
+as a part of such a name."""
 
 from __future__ import annotations
 
@@ -19,6 +21,8 @@ MASK = "***"
 
 _DISTINCT = 6
 """Length from which a value is not a part of another word or a figure by chance."""
+_LONG = 16
+"""Length from which a value is masked inside other words too."""
 _SHORTEST_NUMBER = 3
 """The length of a card's code."""
 _LONGEST = 2000
@@ -28,6 +32,7 @@ _ESCAPES = (r"[0-9\[]m", r"\\[nrt]", "%[0-9A-F]{2}")
 """A word may begin right after a colour code or an escape."""
 _AFTER_A_NAME = r"""=|\\?["']\s*:"""
 """The name of a field stays readable, even if it is ``password`` and so is the password."""
+_JOINS = "[./_-]"
 _QUOTED_DATA = re.compile(
     r"""\b[A-Z]{3,}\ (?P<operand>[^\s"']++)                   # a request or a call
     | (?<!\w)(?<!\w\[)(?P<quote>["'])[^\s"']++(?P=quote)(?!\s*:)  # a value, but no field's name
@@ -41,9 +46,10 @@ _QUOTED_DATA = re.compile(
 class Values:
     """A set of texts that can be searched for all at once."""
 
-    def __init__(self, unless_before: str = "(?!)") -> None:
-        """``unless_before``: a pattern for what must not follow a value."""
-        self._unless_before = unless_before
+    def __init__(self, unless_before: str = "(?!)", unless_after: str = "") -> None:
+        """``unless_before``: a pattern for what must not follow a word.  ``unless_after``: one of a fixed
+        length for what must not precede it."""
+        self._unless_before, self._unless_after = unless_before, unless_after
         self._patterns: dict[str, str] = {}
         self._compiled: re.Pattern[str] | None = None
 
@@ -56,6 +62,8 @@ class Values:
             whole = re.escape(value[0]) + rest
             beginnings = "|".join(f"(?<={escape}{whole})" for escape in _ESCAPES)
             rest += rf"(?:(?<![A-Za-z0-9]{whole})|{beginnings})(?![A-Za-z0-9]|{self._unless_before})"
+            if self._unless_after:
+                rest += f"(?<!{self._unless_after}{whole})"
             if value.isdecimal():
                 rest += rf"(?<!\d\.{whole})"
         self._patterns[value] = rest
@@ -86,7 +94,10 @@ class KnownSecrets:
         """The names and paths of the system and its services, which must stay readable."""
         self.routes: set[str] = set()
         """The words that are a part of the application's paths, whatever the password."""
+        self.of_the_project: dict[str, None] = {}
+        """The secrets of the system's files, in the order in which they were found."""
         self._distinct = Values()
+        self._words = Values(unless_before=rf"{_AFTER_A_NAME}|(?:{_JOINS}|:)[\w*/]", unless_after=_JOINS)
         self._common = Values(unless_before=_AFTER_A_NAME)
 
     def add_sent(self, secret: str) -> None:
@@ -99,17 +110,26 @@ class KnownSecrets:
             else:
                 self._distinct.add(spelling, is_a_word=len(spelling) < _DISTINCT)
 
+    def add_of_the_project(self, secret: str, *, is_a_name: bool) -> None:
+        """Add a value of the system's files.  ``is_a_name``: whether it also names a user or a service."""
+        self.of_the_project[secret] = None
+        for spelling in sorted(spellings(secret)):
+            if is_a_name or self._is_common(spelling):
+                self._words.add(spelling, is_a_word=True)
+            else:
+                self._distinct.add(spelling, is_a_word=len(spelling) < _LONG)
+
     def masked(self, text: str) -> str:
         """The text without the values that are secret wherever they stand."""
         return self.configured.masked(self._distinct.masked(text))
 
     def masked_in_data(self, data: str) -> str:
         """A text of the application or of its users, without the common values."""
-        return self._common.masked(data)
+        return self._words.masked(self._common.masked(data))
 
     def masked_in_sentence(self, sentence: str) -> str:
         """A text of Polyarch, without the common values in the data that it quotes."""
-        if self._common.masked(sentence) == sentence:
+        if self.masked_in_data(sentence) == sentence:
             return sentence
         return _QUOTED_DATA.sub(self._masked_quotation, sentence)
 
@@ -122,7 +142,10 @@ class KnownSecrets:
         is_spared = any(
             self._common.masked(word) == MASK and is_word_of(word, path) for word in sorted(spared)
         )
-        return verb + (path if is_spared else self._common.masked(path)) + mark + self._common.masked(query)
+        if not is_spared:
+            is_a_value = not (found["operand"] or found["key"] or path.strip("\"'") in self.names)
+            path = self.masked_in_data(path) if is_a_value else self._common.masked(path)
+        return verb + path + mark + self.masked_in_data(query)
 
     def _is_common(self, value: str) -> bool:
         if len(value) < _DISTINCT and not value.isalpha():

@@ -71,7 +71,9 @@ _PLACES = (
 _ANY = re.compile(rf"{_HINTS}|://[^/\s@]*+@|-[ub] |--user |bearer|eyj|{_ISSUED}|hooks[./]")
 _DIGITS = str.maketrans("0123456789", "5" * 10)  # %5D is a bracket
 _WORD = re.compile(r".{0,5}|[a-z]{0,10}")
-"""Passwords such as ``example`` may also be words of messages, which masking would make unreadable."""
+"""Passwords such as ``example`` may also be words of messages, so they need ``remember_project``."""
+_SWITCH = re.compile(r"(?i:yes|no|on|off)")
+"""As in ``ALLOW_EMPTY_PASSWORD=yes``."""
 
 _known = KnownSecrets()
 
@@ -134,6 +136,37 @@ def remember(texts: Iterable[str], spared: Iterable[str] = (), named: Iterable[t
         for value in (*spellings(secret), *_parts_of_cookies(secret)):
             if not _WORD.fullmatch(value) and value.lower() not in names:
                 _known.configured.add(value, is_a_word=len(value) < 16 and not looks_random(value))
+
+
+def remember_project(
+    named: Iterable[tuple[str, str]], generated: Iterable[str], spared: Iterable[str]
+) -> None:
+    """From now on, mask the secrets of a system's settings, even plain words, and the random values in
+    ``generated``, whatever their names.  ``spared``: the names of the system and its services."""
+    settings = dict.fromkeys(named)
+    secrets = [secret for _, value in settings for secret in secrets_in(value)]
+    secrets += [value for name, value in settings if is_named_secret(name, value)]
+    names = "\n".join(spared).lower()
+    others = {value for name, value in settings if not is_named_secret(name, value)}
+    for secret in secrets:
+        if not _SWITCH.fullmatch(secret) and not secret.startswith("$"):
+            is_a_name = secret.lower() in names or (secret in others and not looks_random(secret))
+            _known.add_of_the_project(secret, is_a_name=is_a_name)
+    for value in generated:
+        for part in random_parts(value):
+            if part.lower() not in names:
+                _known.add_of_the_project(part, is_a_name=False)
+
+
+def project_secrets_in(value: str) -> list[str]:
+    """The secrets of the system's files that a value is or contains.  A common word must be all of it."""
+    found = (secret for secret in _known.of_the_project if secret in value)
+    return [secret for secret in found if secret == value or secret not in _known.masked(value)]
+
+
+def is_a_common_word(secret: str) -> bool:
+    """Whether a known secret is also a word or a name, so that it cannot be masked wherever it stands."""
+    return _known.masked(secret) == secret
 
 
 def remember_typed(secrets: Iterable[str], routes: Iterable[str] = ()) -> None:

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from polyarch.core.redaction import redacted_log, remember, spare
+from polyarch.core.redaction import redacted_log, remember, remember_project, spare
 from polyarch.own_systems.description import Description, Volume
 
 _PIECE = 1 << 14
@@ -33,9 +33,9 @@ def remember_secrets(description: Description, environment: Mapping[str, str]) -
         beside = read_variables(Path(description.root, ".env"), environment, skip=lambda _: None)
     with contextlib.suppress(OSError, ValueError):
         texts += _texts(read_settings(Path(description.root, "system"), environment))
-    named = list(beside.items())
+    named, commands = list(beside.items()), list[str]()
     for service in description.services:
-        texts += [shlex.join(service.command), *service.command]  # a word may be a script
+        commands += [shlex.join(service.command), *service.command]  # a word may be a script
         named += service.environment.items()
         named += _of_container(service.container)
         for volume in service.volumes:
@@ -44,8 +44,18 @@ def remember_secrets(description: Description, environment: Mapping[str, str]) -
         named.append(("secret", {**beside, **environment}.get(secret.get("environment"), "")))
         named += _one_line(_small(secret.get("file", "")))
     names = [name for service in description.services for name in (service.name, service.what)]
-    remember(texts, spared=[description.name, description.file, *names], named=named)
-    spare([description.name, description.file, os.path.abspath(description.root), str(Path.home()), *names])
+    remember([*texts, *commands], spared=[description.name, description.file, *names], named=named)
+    spared = [description.name, description.file, os.path.abspath(description.root), str(Path.home()), *names]
+    spare(spared)
+    variables = [
+        *beside.values(),
+        *(value for one in description.services for value in one.environment.values()),
+    ]
+    remember_project(
+        [*named, *(("", command) for command in commands)],
+        generated=[value for value in variables if not os.path.exists(value)],
+        spared=spared,
+    )
 
 
 def _of_container(container: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
@@ -98,7 +108,7 @@ def redact_logs(description: Description) -> None:
     the folder are left alone."""
     names = "|".join(re.escape(service.name) for service in description.services)
     ours = re.compile(
-        rf"(?:{names})-(?:\d+\.log|\d+-files|(?:build|pull|setup)\.txt)|(?:compose|traffic)\.txt"
+        rf"(?:{names})-(?:[\w-]+\.log|\d+-files|(?:build|pull|setup|migration)\.txt)|(?:compose|traffic)\.txt"
     )
     with contextlib.suppress(OSError):
         for path in [

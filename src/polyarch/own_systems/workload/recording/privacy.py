@@ -17,7 +17,14 @@ from typing import Any
 from polyarch.core.known_secrets import MASK, is_own_word, is_word_of, spellings
 from polyarch.core.personal_secrets import PASSWORD_WORDS, is_card_number
 from polyarch.core.random_text import is_random, random_parts
-from polyarch.core.redaction import is_named_secret, looks_random, remember_typed, secrets_in
+from polyarch.core.redaction import (
+    is_a_common_word,
+    is_named_secret,
+    looks_random,
+    project_secrets_in,
+    remember_typed,
+    secrets_in,
+)
 from polyarch.own_systems.workload.markup import Tag, tags_of
 from polyarch.own_systems.workload.recording.exchanges import Exchange
 from polyarch.own_systems.workload.recording.slots import Slot, is_opaque, slots_of
@@ -155,9 +162,15 @@ class Privacy:
             yield value
         else:
             yield from secrets_in(value)
+            yield from (one for one in project_secrets_in(value) if not self._may_be_a_name(slot, one))
             if slot.part == "field":
                 is_document = value.lstrip().startswith(("{", "[", "<"))
                 yield from (one for one in implied if one == value or (is_document and one in value))
+
+    def _may_be_a_name(self, slot: Slot, secret: str) -> bool:
+        """Whether a password of the project is sent as the name of a user, a database or a page."""
+        is_a_value = slot.part in ("field", "query") and not _NAMES.search(slot.name)
+        return is_a_common_word(secret) and not is_a_value
 
     def _is_secret(self, slot: Slot) -> bool:
         name, value = slot.name, slot.value
