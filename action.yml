@@ -46,7 +46,7 @@ runs:
   using: composite
   steps:
     - id: python
-      uses: actions/setup-python@v6
+      uses: actions/setup-python@v7
       with:
         python-version: "3.14"
         update-environment: false # the application and its tests keep their own Python
@@ -102,7 +102,7 @@ runs:
         exit "$code"
 
     - if: ${{ !cancelled() && steps.break.outputs.results }}
-      uses: actions/upload-artifact@v4
+      uses: actions/upload-artifact@v7
       with:
         name: ${{ inputs.name }}
         path: ${{ steps.break.outputs.results }}
