@@ -27,6 +27,7 @@ from polyarch.own_systems.workload.formats.documents import parsed
 from polyarch.own_systems.workload.formats.har_and_logs import from_har, lines_of, own_entries
 from polyarch.own_systems.workload.formats.sources import collection_in, requests
 from polyarch.own_systems.workload.recording.exchanges import Exchange, from_entry, numbered, pairs_in
+from polyarch.own_systems.workload.recording.relay import MOST
 from polyarch.own_systems.workload.recording.steps import with_captures
 from polyarch.own_systems.workload.sending.sessions import check_capture
 from polyarch.own_systems.workload.templates import (
@@ -332,6 +333,8 @@ def journey_in(settings: Map, setup: Script) -> Script | None:
     given, place = settings.get("journey"), settings.at("journey")
     if given and not isinstance(given, list):
         raise ValueError(f"{place}: journey takes a list of steps")
+    if given and len(given) > MOST:
+        raise ValueError(f"{place}: the journey has {len(given):,} steps: the limit is {MOST:,}")
     shared = {name for step in setup.steps for name in step.capture}
     return Script(steps=_steps(given, place, shared, ("user", "writes")), new_user=True) if given else None
 
