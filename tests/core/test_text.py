@@ -72,7 +72,11 @@ def test_the_sample_may_end_inside_a_character(encoding):
 
 
 def test_a_log_that_is_cut_inside_a_character_keeps_the_others():
-    assert read("GET /café 200\nGET /€".encode()[:-1]) == "GET /café 200\nGET /\ufffd"
+    assert read("GET /café 200\nGET /€".encode()[:-1]) == "GET /café 200\nGET /â\u201a"
+
+
+def test_a_byte_that_the_code_page_lacks_leaves_the_others_alone():
+    assert read(b"GET /\x81\nGET /caf\xe9\n").endswith("\nGET /café\n")
 
 
 def test_a_comment_in_another_encoding_leaves_the_values_alone():

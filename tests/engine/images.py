@@ -179,7 +179,7 @@ def make_for_exports(client):
         return
     python, packages = os.path.realpath(sys.executable), sysconfig.get_path("purelib")
     names = (
-        "asyncpg cffi charset-normalizer cryptography httptools msgspec nats-py pip psutil pycparser pynacl "
+        "asyncpg cffi cryptography httptools msgspec nats-py pip psutil pycparser pynacl "
         "uvloop wasmtime"
     )
     names = " ".join(

@@ -7,7 +7,6 @@ Every reader of a user's file goes through the ``Limit`` of its kind: ``COMPOSE.
 
 from __future__ import annotations
 
-import codecs
 import io
 import os
 import re
@@ -18,7 +17,7 @@ from functools import partial
 from itertools import accumulate, chain
 from typing import NamedTuple
 
-from polyarch.core.text import UTF_8, decoded, unicode_encoding
+from polyarch.core.text import decoded
 
 File = str | os.PathLike[str]
 
@@ -86,10 +85,7 @@ class Limit(NamedTuple):
 
     def json(self, file: File) -> bytes:
         """The content of a JSON file in UTF-8, which a parser can safely be given."""
-        data = self.read(file)
-        if unicode_encoding(data) != UTF_8:
-            data = decoded(data, file).encode()
-        data = data.removeprefix(codecs.BOM_UTF8)
+        data = self.text(file).encode()
         self.check_json(data, file)
         return data
 

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import codecs
 import dataclasses
-import itertools
 import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -14,7 +12,7 @@ from msgspec import DecodeError, Raw, msgpack
 from polyarch.choosing.traces.formats import DAMAGED, spans_in
 from polyarch.choosing.traces.spans import Span
 from polyarch.core.limits import SPANS, PastLimit
-from polyarch.core.text import unicode_encoding
+from polyarch.core.text import unicode_pieces
 
 MOST_SPANS = 2_000_000
 _NAME = re.compile(r"(?i)[^.].*\.(json|jsonl|ndjson)(\.gz)?")
@@ -89,9 +87,8 @@ def _add(document: bytearray, found: Collected, file: Path) -> str:
 
 def _documents(file: Path, found: Collected) -> Iterator[bytearray]:
     """A line that begins with a bracket begins a new document, unless JSON expects a value there."""
-    pieces = SPANS.pieces(file)
-    first, pending = next(pieces, b""), bytearray()
-    for text in codecs.iterdecode(itertools.chain([first], pieces), unicode_encoding(first), "replace"):
+    pending = bytearray()
+    for text in unicode_pieces(SPANS.pieces(file), "replace"):
         piece = text.encode()
         found.size += len(piece)
         SPANS.check_size(found.size, file)

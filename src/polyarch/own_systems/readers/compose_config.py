@@ -41,8 +41,6 @@ def composes_model(folder: Path, files: Sequence[Path], environment: Mapping[str
     except NotStarted, OSError:
         return {}
     text = json.dumps(ask_compose(folder, files, environment)[0])
-    if "\\u0000" in text or "\\ufffd" in text:
-        raise Rejected("a value is not UTF-8 text")
     return dict(json.loads(text.replace("$$", "$")))
 
 

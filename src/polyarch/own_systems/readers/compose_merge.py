@@ -25,7 +25,7 @@ from polyarch.own_systems.readers.located_yaml import (
     merge,
     place_of,
 )  # fmt: skip
-from polyarch.own_systems.readers.variables import interpolate, read_variables
+from polyarch.own_systems.readers.variables import interpolate, is_plain, read_variables
 from polyarch.own_systems.settings import KEYS
 
 OURS = "polyarch.yaml"
@@ -94,15 +94,17 @@ class Sources:
         return whole
 
     def _is_within_limits(self, whole: Map) -> bool:
-        """Whether Compose can safely be given the project's env files."""
+        """Whether Compose can safely be given the project's env files, and reads them as we do."""
         services = [one for one in whole.map("services").values() if isinstance(one, Map)]
         for path in {file["path"] for one in services for file in one.get("env_file") or ()}:
+            if not is_plain(Path(path)):
+                return False
             try:
                 read_variables(Path(path), self.variables, skip=_unless_past_limit)
             except ValueError as error:
                 if _NOT_FOR_COMPOSE.search(str(error)):
                     return False
-        return True
+        return is_plain(self.main.parent / ".env")
 
     def _ask(
         self, files: Sequence[Path], overrides: Sequence[str], ours: Map | None = None

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import codecs
 import re
 from collections import ChainMap
 from collections.abc import Callable, Mapping
@@ -110,14 +111,33 @@ def read_variables(
     of a name without one; ``earlier``: those of the files before it.  ``raw``: values stay as they are
     written.  ``ValueError`` names a line that cannot be read, unless ``skip`` takes that message."""
     try:
-        text = ENV_FILE.text(path, errors="replace")  # comments may have any encoding
+        text = _text_of(path)
     except OSError as error:
         raise ValueError(f"{path}: {error.strerror}") from None
     found = _raw(text, around) if raw else variables_of(text, around, str(path), earlier, skip)
     for name, value in found.items():
-        if "\ufffd" in value and "\ufffd".encode() not in ENV_FILE.read(path):
-            raise ValueError(f"{path}: the value of {name} is not UTF-8 text; save the file as UTF-8")
+        try:
+            value.encode()
+        except UnicodeEncodeError:
+            raise ValueError(
+                f"{path}: the value of {name} is not UTF-8 text; save the file as UTF-8"
+            ) from None
     return found
+
+
+def _text_of(path: Path) -> str:
+    text = ENV_FILE.text(path, errors="surrogateescape")  # comments may have any encoding
+    return text if "\n" in text.rstrip() else re.sub(r"\r(?!\n)", "\n", text)  # CR alone ends all its lines
+
+
+def is_plain(path: Path) -> bool:
+    """Whether an env file is missing, or is in UTF-8 with LF or CRLF, which is all that Compose can read."""
+    try:
+        return _text_of(path).encode() == ENV_FILE.read(path).removeprefix(codecs.BOM_UTF8)
+    except OSError:
+        return True
+    except ValueError:
+        return False
 
 
 def _raw(text: str, around: Mapping[str, str]) -> dict[str, str]:

@@ -41,7 +41,6 @@ Target = Literal["compose", "kubernetes"]
 
 _NEEDED = (
     "asyncpg",
-    "charset-normalizer",
     "httptools",
     "msgspec",
     "nats-py",

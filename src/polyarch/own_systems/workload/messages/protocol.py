@@ -87,5 +87,8 @@ def refused(status: int, reason: bytes) -> Response:
 
 
 def as_bytes(word: str) -> bytes:
-    """A recording has a character for each byte.  Only a person writes others."""
-    return word.encode("latin-1" if max(word, default="") <= "\xff" else "utf-8")
+    """A recording has a character for each byte."""
+    try:
+        return word.encode("latin-1")
+    except UnicodeEncodeError as error:
+        raise ValueError(f"{word[error.start]!r} is not a byte: write one character for each byte") from None
