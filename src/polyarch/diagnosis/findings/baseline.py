@@ -11,6 +11,7 @@ import msgspec
 from msgspec.structs import replace
 
 from polyarch.core.redaction import redacted
+from polyarch.diagnosis.findings.damage import has_same_rows
 from polyarch.diagnosis.findings.record import KINDS, RACE_ERROR, REPEATED_AMOUNT, Diagnosis, Finding, Need
 from polyarch.diagnosis.findings.request_names import is_called, without_number
 from polyarch.diagnosis.oracle.aims import KILLED, LATE, LATE_JOBS, REFUSED, parse_call
@@ -117,8 +118,9 @@ def _is_accepted(finding: Finding, baseline: Diagnosis) -> bool:
         return any(old.kind == "race" for old in own)
     # What a retry completes is a milder form of half-done work.
     kinds = (finding.kind, "partial") if finding.kind == "risk" else (finding.kind,)
-    accepted = {redacted(name) for old in own if old.kind in kinds for name in old.damage}
-    return {*map(redacted, finding.damage)} <= accepted
+    own = [old for old in own if old.kind in kinds]
+    accepted = {redacted(name) for old in own for name in old.damage}
+    return {*map(redacted, finding.damage)} <= accepted and has_same_rows(finding.pieces, own)
 
 
 def _has_the_same_actors(old: Finding, new: Finding) -> bool:

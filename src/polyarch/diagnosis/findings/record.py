@@ -90,6 +90,16 @@ class ChangedRow(Record, frozen=True):
     after: str
 
 
+class Piece(Record, frozen=True, omit_defaults=True):
+    """A row that a request usually writes, in a table that a finding has damaged."""
+
+    damage: str
+    """The name of that damage."""
+    cells: str
+    """A short checksum for each of the values that the row always has."""
+    is_spared: bool = False
+
+
 class Finding(Record, frozen=True, kw_only=True, omit_defaults=True):
     """A weakness that an experiment has shown."""
 
@@ -134,6 +144,8 @@ class Finding(Record, frozen=True, kw_only=True, omit_defaults=True):
     """``warning`` only if the journey went on after the experiment, and its users saw no lasting harm."""
     damage: tuple[str, ...] = ()
     """What a baseline accepts with it; see ``damage``.  Empty for an outage, and before 0.5.0."""
+    pieces: tuple[Piece, ...] = ()
+    """The rows that this damage has hit or spared.  Without any, it stands for its whole table."""
     missing_words: tuple[str, ...] = ()
     surplus_words: tuple[str, ...] = ()
     """How the page of ``afterwards`` differs from an undisturbed one."""

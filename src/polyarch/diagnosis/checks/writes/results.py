@@ -26,7 +26,7 @@ from polyarch.diagnosis.findings.baseline import (
     was_examined,
     weaker_than,
 )
-from polyarch.diagnosis.findings.damage import merged_by
+from polyarch.diagnosis.findings.damage import has_same_rows, merged_by
 from polyarch.diagnosis.findings.merging import combined_calls, ranked
 from polyarch.diagnosis.findings.outside import gaps_outside
 from polyarch.diagnosis.findings.record import OF_A_SERVICE, OF_WRITES, Diagnosis, Finding
@@ -277,8 +277,10 @@ def _is_known_elsewhere(race: Finding, others: Sequence[Finding]) -> bool:
     same = [
         other for other in others if other.cause == race.cause and {other.request, other.other} == requests
     ]
-    damage = {name for other in same if other.severity in ("error", race.severity) for name in other.damage}
-    return race.kind == RACE and bool(same) and {*race.damage} <= damage
+    as_severe = [other for other in same if other.severity in ("error", race.severity)]
+    damage = {name for other in as_severe for name in other.damage}
+    is_covered = {*race.damage} <= damage and has_same_rows(race.pieces, as_severe)
+    return race.kind == RACE and bool(same) and is_covered
 
 
 def _distinct(findings: Sequence[Finding]) -> tuple[Finding, ...]:

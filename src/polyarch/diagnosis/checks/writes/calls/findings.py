@@ -25,7 +25,14 @@ from polyarch.diagnosis.checks.writes.calls.stories import (
     race_story,
     race_title,
 )
-from polyarch.diagnosis.findings.damage import BYPASSED, MIXED_UP, SERVER_ERROR, UNNOTICED, damage_of
+from polyarch.diagnosis.findings.damage import (
+    BYPASSED,
+    MIXED_UP,
+    SERVER_ERROR,
+    UNNOTICED,
+    damage_of,
+    pieces_of,
+)
 from polyarch.diagnosis.findings.of_outages import NOT_TRIED, Repeat
 from polyarch.diagnosis.findings.record import RACE_ERROR, REPEATED_AMOUNT, Finding, Kind, Moment
 from polyarch.diagnosis.lab.journeys.shown import Shown
@@ -181,6 +188,7 @@ def finding_of(result: Result, repeat: Repeat) -> Finding:
         evidence=f"{begun.evidence}, {_consequence(result, cause)}.{repair}",
         cause=cause, service=service, advice=advice + NOT_TRIED, title=fault_title(result),
         story=fault_story(result), afterwards=afterwards(result.seen), damage=_fault_damage(result, cause),
+        pieces=pieces_of(result.judgement.wrong, result.request.usual.compare(result.seen)),
         rows=changed_rows(result.seen.changes, (*result.judgement.wrong, *result.judgement.right)),
         sequence=sequence_of(result.request, result.seen),
         is_of_users_data=any(is_users_data(item, [result.request]) for item in result.judgement.wrong),
@@ -462,6 +470,7 @@ def race_finding(pair: Pair, seen: Observation, found: Overlap, repeat: Repeat) 
         title=race_title(pair, seen, found),
         story=race_story(pair, seen, found.wrong),
         damage=race_damage(seen, found),
+        pieces=pieces_of(found.wrong, found.nearest.compare(seen)),
         is_of_users_data=any(is_users_data(item, requests) for item in found.wrong),
         afterwards=afterwards(seen),
         rows=changed_rows(seen.changes, found.wrong),

@@ -17,7 +17,7 @@ from polyarch.diagnosis.checks.writes.calls.harm import is_mere_surplus
 from polyarch.diagnosis.checks.writes.calls.pairs import Pair
 from polyarch.diagnosis.checks.writes.notes import Notes
 from polyarch.diagnosis.engine.steps import Confirm, Doubt
-from polyarch.diagnosis.findings.damage import BYPASSED
+from polyarch.diagnosis.findings.damage import BYPASSED, has_same_rows, pieces_of
 from polyarch.diagnosis.findings.record import Finding
 from polyarch.diagnosis.findings.request_names import is_called
 from polyarch.diagnosis.lab.journeys.shown import Shown
@@ -67,10 +67,13 @@ def is_caught(notes: Notes, pair: Pair) -> bool:
     return any({*caught.pair.sent} == {*pair.sent} for caught in notes.of(Caught))
 
 
-def _is_known(notes: Notes, pair: Pair, damage: Sequence[str]) -> bool:
+def _is_known(notes: Notes, pair: Pair, seen: Observation, found: Overlap) -> bool:
     """Whether these requests have findings with all of this damage."""
-    own = (caught.finding for caught in notes.of(Caught) if {*caught.pair.sent} == {*pair.sent})
-    return bool(damage) and {*damage} <= {name for finding in own for name in finding.damage}
+    own = [caught.finding for caught in notes.of(Caught) if {*caught.pair.sent} == {*pair.sent}]
+    damage = race_damage(seen, found)
+    if not damage or not {*damage} <= {name for finding in own for name in finding.damage}:
+        return False
+    return has_same_rows(pieces_of(found.wrong, found.nearest.compare(seen)), own)
 
 
 def undecided(notes: Notes, pair: Pair, why: str, ignore: Sequence[str] = ()) -> list[Gap]:
@@ -158,7 +161,7 @@ def _judge(notes: Notes, pair: Pair, plan: Plan, orders: Sequence[Usual], seen: 
         found = judge_race(orders, (yield from alone(pair, seen, 1)), seen)
     if found.outcome == "serial" and seen.is_double_click and errors_in(seen) and _had_a_race(notes, pair):
         found = found._replace(outcome="race", errors=errors_in(seen))
-    if found.outcome == "race" and _is_known(notes, pair, race_damage(seen, found)):
+    if found.outcome == "race" and _is_known(notes, pair, seen, found):
         return
     if found.outcome != "serial" and not found.errors:
         if not (orders := (yield from serial_orders(pair, _SAMPLES))):
@@ -170,7 +173,7 @@ def _judge(notes: Notes, pair: Pair, plan: Plan, orders: Sequence[Usual], seen: 
                 undecided(notes, pair, why, [item.ignore for item in found.wrong if item.state != "queued"])
             )
         return
-    if _is_known(notes, pair, race_damage(seen, found)):
+    if _is_known(notes, pair, seen, found):
         return
     if found.errors and is_caught(notes, pair) and _is_only_refused(orders, seen):
         return

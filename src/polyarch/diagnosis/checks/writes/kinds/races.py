@@ -186,7 +186,8 @@ def _distinct(notes: Notes) -> list[Caught]:
     first: dict[object, Caught] = {}
     for caught in sorted(notes.of(Caught), key=lambda c: not c.race.second.endswith(OF_ANOTHER_USER)):
         finding = caught.finding
-        first.setdefault((finding.call, finding.other, finding.damage, finding.severity), caught)
+        damage = finding.damage, finding.pieces
+        first.setdefault((finding.call, finding.other, damage, finding.severity), caught)
     return [*first.values()]
 
 

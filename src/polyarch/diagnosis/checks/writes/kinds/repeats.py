@@ -22,6 +22,7 @@ from polyarch.diagnosis.engine.ledger import not_fully_tested
 from polyarch.diagnosis.engine.scope import Scope
 from polyarch.diagnosis.engine.steps import Confirm, Doubt
 from polyarch.diagnosis.findings.baseline import recognised_a_repeat
+from polyarch.diagnosis.findings.damage import pieces_of
 from polyarch.diagnosis.findings.record import Finding
 from polyarch.diagnosis.findings.request_names import is_listed
 from polyarch.diagnosis.lab.journeys.sequels import nearby_pages
@@ -92,7 +93,8 @@ def _send_twice(notes: Notes, write: Request) -> Steps[Conclusion]:
             return repeat_warning(write, again, notes.scope.repeat) if again else None
         if found.why and not found.is_certain:
             yield Doubt([_may_be_a_history(write, found)])
-        return replace(repeat_finding(write, found, notes.scope.repeat), afterwards=harm)
+        pieces = pieces_of(found.repeated, write.usual.compare(seen))
+        return replace(repeat_finding(write, found, notes.scope.repeat), afterwards=harm, pieces=pieces)
 
     suspicion = _judged(notes, write, repeated)
     if suspicion or moved or first.failing:
