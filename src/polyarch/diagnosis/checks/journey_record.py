@@ -12,6 +12,7 @@ from polyarch.diagnosis.findings.record import Diagnosis, Part, Reached
 from polyarch.diagnosis.findings.request_names import route_of
 from polyarch.diagnosis.lab.journey_lab import JourneyLab
 from polyarch.diagnosis.lab.journeys.playing import failures_among
+from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.subject import Subject
 from polyarch.experiment.load.generator import Load
 from polyarch.experiment.trial.trial import record_of
@@ -55,12 +56,19 @@ def record_of_the_journey(lab: JourneyLab, scope: Scope, in_the_table: Collectio
 def _reached(lab: JourneyLab) -> Reached:
     tables = {table: list[str]() for table in lab.tables if not _OF_THE_SCHEMA.search(table)}
     for write in lab.writes:
-        for table in tables.keys() & {change.table for change in write.seen.changes}:
+        for table in tables.keys() & _tables_written_by(write):
             tables[table].append(write.name)
     return Reached(
         writes=tuple(write.name for write in lab.writes),
         tables={table: tuple(writes) for table, writes in tables.items()},
     )
+
+
+def _tables_written_by(write: Shown) -> set[str]:
+    """A queue that a worker has emptied again shows only in the calls that have filled it."""
+    calls = (timed.call.name for seen in (write.seen, *write.samples) for timed in seen.calls)
+    filled = {name.split()[-1].rpartition(".")[2] for name in calls if name.startswith("INSERT ")}
+    return filled | {change.table for change in write.seen.changes}
 
 
 def with_timers_reached(found: Diagnosis, lab: JourneyLab) -> Diagnosis:

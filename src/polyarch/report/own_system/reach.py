@@ -21,7 +21,7 @@ def reach_sentences(found: Diagnosis) -> list[str]:
         return []
     tested = _tested_writes(found, reached)
     tables = [table for table, writes in reached.tables.items() if any(write in tested for write in writes)]
-    routes = [route for route in reached.routes if any(is_listed(write, [route]) for write in tested)]
+    routes = {_route_serving(write, reached.routes) for write in tested} - {None}
     plural = "" if len(tested) != 1 else "s"
     clauses = []
     if reached.tables:
@@ -34,8 +34,7 @@ def reach_sentences(found: Diagnosis) -> list[str]:
     sentences = [f"Tested {counted(len(tested), 'kind')} of write{which}."]
     unwritten = [table for table, writes in reached.tables.items() if not writes]
     if unwritten and reached.missed:
-        requests = counted(len(reached.missed), "known request")
-        sentences.append(f"Not reached: {_some(unwritten)}, as well as {requests}.")
+        sentences.append(f"Not reached: {_some(unwritten)}, as well as {_some([*reached.missed])}.")
     elif left := unwritten or [*reached.missed]:
         sentences.append(f"Not reached: {_some(left)}.")
     if failing := [name for name, reason in reached.missed.items() if reason.startswith(_SERVER_ERROR)]:
@@ -62,6 +61,12 @@ def unreached_sentences(found: Diagnosis) -> list[str]:
             f"Exploring took {counted(reached.requests, 'request')} and {reached.seconds:.0f} s."
         )
     return sentences
+
+
+def _route_serving(write: str, routes: Sequence[str]) -> str | None:
+    """As in OpenAPI, ``/users/me`` comes before ``/users/{id}``."""
+    matching = (route for route in routes if is_listed(write, [route]))
+    return min(matching, key=lambda route: route.count("{"), default=None)
 
 
 def _tested_writes(found: Diagnosis, reached: Reached) -> Collection[str]:
