@@ -8,6 +8,9 @@ import polyarch as pa
 ORDER, PAYMENT = "POST /order", "POST /payment"
 SCENES = {
     "fee": ("replicas", [ORDER], "both-timers"),
+    "counted": ("replicas", [ORDER], "both-timers"),
+    "weekly": ("replicas", [ORDER], "both-timers"),
+    "monthly": (None, [ORDER], "timer-twice"),
     "lease": ("replicas", [ORDER], "lease-expires"),
     "token": ("replicas", [ORDER, "GET /me"], "clock-skew"),
     "names": ("replicas", ["PUT /name/ada", "PUT /name/bob"], "clock-skew"),

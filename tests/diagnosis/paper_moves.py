@@ -81,6 +81,8 @@ class PaperMoves:
                 self.mounted = {path: text for path, text in self.mounted.items() if folder not in path}
             case steps.Send():
                 return self.send(step)
+            case steps.NewFiles():
+                return []
             case steps.OwnFiles():
                 return [*self.files[0]]
             case steps.Advance(frozen=frozen):

@@ -14,7 +14,15 @@ import pytest
 
 from polyarch.own_systems.clock.build import library
 from polyarch.own_systems.clock.dials import Sleeper
-from polyarch.own_systems.clock.itinerary import DAY_AND_NIGHT, HOUR, Itinerary, next_tick
+from polyarch.own_systems.clock.itinerary import (
+    DAY,
+    DAY_AND_NIGHT,
+    HOUR,
+    YEAR,
+    Itinerary,
+    itinerary_for,
+    next_tick,
+)
 from polyarch.own_systems.clock.keeper import Keeper
 from polyarch.own_systems.clock.programs import unmoved
 from polyarch.own_systems.clock.services import FOLDER, clock_variables
@@ -231,3 +239,75 @@ def test_a_day_has_few_stops_but_meets_slow_deadlines_and_round_times():
     for wanted in 100, 200, 7 * HOUR, 21 * HOUR, 3 * HOUR - 123, 20.5 * HOUR - 123:
         assert any(0 <= stop - wanted < 0.1 for stop in stops), wanted
     assert len(stops_for()) < 15
+
+
+COUNTING = """
+import threading, time
+def count(wait):
+    for _ in range(3000):
+        wait(1)
+    print("counted", flush=True)
+threading.Thread(target=count, args=[threading.Event().wait]).start()
+count(time.sleep)
+"""
+
+
+def test_a_loop_that_counts_short_sleeps_makes_those_that_a_leap_skips(tmp_path):
+    with running(tmp_path, sys.executable, "-S", "-c", COUNTING) as (keeper, program):
+        asyncio.run(keeper.begin())
+        for _ in range(4):
+            asyncio.run(keeper.leap(until_asleep(keeper, 2).date + 600))
+        assert not select.select([program.stdout], [], [], 0)[0]
+        for _ in range(20):  # a busy machine may cost it some rounds
+            if program.poll() is None:
+                asyncio.run(keeper.leap(asyncio.run(keeper.read()).date + 600))
+        assert program.communicate(timeout=30)[0].count("counted") == 2
+
+
+def test_a_loop_that_does_something_still_fires_once_for_a_leap(tmp_path):
+    ticking = "import time\nwhile True: time.sleep(60); print('tick', flush=True)"
+    with running(tmp_path, sys.executable, "-S", "-c", ticking) as (keeper, program):
+        asyncio.run(keeper.begin())
+        asyncio.run(keeper.leap(until_asleep(keeper, 1).date + HOUR))
+        assert program.stdout.readline() == "tick\n"
+        until_asleep(keeper, 1)
+        program.kill()
+        assert program.stdout.read() == ""
+
+
+DIRECT = r"""
+#include <sys/epoll.h>
+int main(void) {
+    struct epoll_event event;
+    register long r10 __asm__("r10");
+    long file = epoll_create1(0), number = 232;
+    r10 = 3600000;
+    __asm__ volatile("syscall" : "+a"(number) : "D"(file), "S"(&event), "d"(1), "r"(r10) : "rcx", "r11");
+}
+"""
+
+
+@pytest.mark.skipif(os.uname().machine != "x86_64", reason="the program is in assembly")
+def test_an_event_loop_that_passes_by_the_c_library_is_known_to_keep_the_real_time(tmp_path):
+    subprocess.run(["cc", "-x", "c", "-", "-o", tmp_path / "direct"], input=DIRECT, text=True, check=True)
+    with running(tmp_path, tmp_path / "direct") as (_, program):
+        while not Path(f"/proc/{program.pid}/syscall").read_text().startswith("232 "):
+            assert program.poll() is None
+        assert unmoved([program.pid]) == ["direct waits without the C library, so the clock does not see it"]
+
+
+def days_of_stops(*waits):
+    """Where the clock stops in the weeks after a day, for threads that sleep for so many seconds."""
+    itinerary, date, stops = itinerary_for(0.0, YEAR, 0.0), 0.0, []
+    while True:
+        sleepers = [Sleeper("web-0", length - date % length, length) for length in waits]
+        if itinerary.is_over(date, sleepers):
+            return stops
+        date = itinerary.next_stop(date, sleepers)
+        stops.append(round(date / DAY))
+
+
+def test_time_goes_on_to_each_pending_deadline():
+    assert days_of_stops(7 * DAY, 90 * DAY) == [7, 8, 14, 32, 90, 180]
+    assert days_of_stops(0.1, 1e9) == [8, 32]  # an event loop's tick may hide a weekly timer
+    assert days_of_stops() == []

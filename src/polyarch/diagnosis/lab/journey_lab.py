@@ -17,6 +17,7 @@ from polyarch.diagnosis.lab.instances import failures, steps, version_steps
 from polyarch.diagnosis.lab.instances.beginnings import start_together
 from polyarch.diagnosis.lab.instances.clock import library_for
 from polyarch.diagnosis.lab.instances.crossing import Crossing
+from polyarch.diagnosis.lab.instances.instances import NO_DATA
 from polyarch.diagnosis.lab.instances.listening import listen
 from polyarch.diagnosis.lab.instances.stage import MoveStage
 from polyarch.diagnosis.lab.instances.version_stage import VersionStage
@@ -77,8 +78,9 @@ def fresh_copy(
     system.skips_syncs = True
     system.clock = library_for(question.runtime)
     system.may_lack_a_front = bool(source.people or source.journey)
+    made = time.time_ns()
     with contextlib.closing(Trial(dataclasses.replace(question, job=job, architecture=system))) as trial:
-        lab = JourneyLab(trial, source, repeat)
+        lab = JourneyLab(trial, source, repeat, made)
         try:
             yield lab
         finally:
@@ -90,7 +92,9 @@ class JourneyLab(RequestLab):
 
     controls: Controls
 
-    def __init__(self, trial: Trial, source: Source, repeat: Repeat) -> None:
+    def __init__(self, trial: Trial, source: Source, repeat: Repeat, made: int) -> None:
+        """``made``: the time before the first start, in nanoseconds since 1970."""
+        self._made = made
         self.source, subject = source, Subject(trial)
         stores, seed = Stores(subject), trial.question.seed
         self.visitor = Visitor(stores, Scripted(trial), seed, configured_alike(subject))
@@ -222,6 +226,9 @@ class JourneyLab(RequestLab):
                 return perform(lambda x: self.stage.clock.advance(x, step))
             case steps.Skew():
                 return wait(lambda: self.stage.clock.skew(step))
+            case steps.NewFiles():
+                times = wait(self.visitor.changes.times_of_files)
+                return sorted(path for path in times if times[path] > self._made and not NO_DATA.search(path))
             case steps.OwnFiles():
                 return wait(self.stage.instances.files_of_the_first)
             case steps.LeftOver():

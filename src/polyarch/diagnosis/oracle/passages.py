@@ -104,7 +104,7 @@ def _times_in(changes: Iterable[Change]) -> set[tuple[object, str]]:
 
 def spoken(seconds: float) -> str:
     """``20 minutes``"""
-    for unit, length in ("hour", 3600), ("minute", 60):
+    for unit, length in ("day", 86400), ("hour", 3600), ("minute", 60):
         if seconds >= 1.5 * length:
             return f"{round(seconds / length)} {unit}s"
     return f"{max(1, round(seconds))} s"

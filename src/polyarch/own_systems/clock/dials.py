@@ -19,6 +19,7 @@ _PASSED, _SKEW, _SLICE, _GATE, _ALARM, _TIMERFD, _SOCKET_TIMEOUT, _SLOTS = range
 _FIELDS, _SLOT_COUNT = 5, 256
 _RENEWED = 3
 _NAPPED = _SLOTS + _FIELDS * _SLOT_COUNT
+_CATCHES_UP = _NAPPED + 1
 _NAP = SECOND // 25
 """Twice the longest wait that gets no slot."""
 
@@ -57,7 +58,7 @@ class Dial:
     """One for each process of a service.  It outlives restarts, so that monotonic time never falls."""
 
     def __init__(self, path: Path) -> None:
-        path.write_bytes(bytes(8 * (_NAPPED + 1)))
+        path.write_bytes(bytes(8 * (_CATCHES_UP + 1)))
         path.chmod(0o666)  # its programs may run as any user; only the run can reach the folder
         with path.open("r+b") as file:
             self._words = memoryview(mmap.mmap(file.fileno(), 0)).cast("q")
@@ -78,6 +79,10 @@ class Dial:
     def set_gate(self, gate: Gate) -> None:
         """Hold timeouts back, or let them end."""
         self._words[_GATE] = gate
+
+    def let_loops_catch_up(self, is_wanted: bool) -> None:
+        """Whether a loop that only counts its sleeps makes those that a leap has skipped."""
+        self._words[_CATCHES_UP] = is_wanted
 
     @property
     def has_kernel_timers(self) -> bool:

@@ -4,7 +4,10 @@ A day has too many deadlines to visit each, since most programs wake every secon
 that is due once, which suits most.  But some schedulers skip a job that is late, so the clock also stops:
 
 - at the first few deadlines of each kind of wait, and at all deadlines of long waits;
-- at round times of the day, because an event loop shows only its nearest deadline."""
+- at round times of the day, because an event loop shows only its nearest deadline.
+
+Over weeks, it stops only at the deadlines of waits that outlast a day.  An event loop may hide those, so it
+also stops after a week and after a month."""
 
 from __future__ import annotations
 
@@ -17,6 +20,13 @@ from polyarch.own_systems.clock.dials import Sleeper
 MINUTE, HOUR = 60.0, 3600.0
 DAY_AND_NIGHT = 25 * HOUR
 """It holds each time of the day, and the end of a wait of 24 hours."""
+DAY = 24 * HOUR
+YEAR = 367 * DAY
+"""Time passes for so long only as far as deadlines are pending.  A longer wait is meant to be endless."""
+_WEEK_AND_MONTH = 8 * DAY, 32 * DAY
+_RUNS, _DISTANT_VISITS = 2, 8
+"""The visits to each long wait, since its second run may complete the first; and to the different waits of a
+process, since a scheduler shows one deadline after the other."""
 _ROUND_TIMES = (5 * MINUTE, MINUTE), (30 * MINUTE, 5 * MINUTE), (math.inf, 30 * MINUTE)
 """Up to so many seconds after the beginning, the clock stops at each multiple of the second value."""
 _VISITS, _LONG_VISITS = 3, 150
@@ -49,10 +59,48 @@ class Itinerary:
             stop = date + nearest.left
         return stop + _JUST_AFTER
 
+    def is_over(self, date: float, sleepers: Sequence[Sleeper]) -> bool:
+        """Whether no further leap is needed."""
+        return date >= self.end
+
     def _is_wanted(self, sleeper: Sleeper) -> bool:
         if sleeper.length < _SHORT:
             return False
         return self._visits[_kind_of(sleeper)] < (_LONG_VISITS if sleeper.length >= _LONG else _VISITS)
+
+
+class Weeks(Itinerary):
+    """The stops within more than two days."""
+
+    def next_stop(self, date: float, sleepers: Sequence[Sleeper]) -> float:
+        fixed = (self.begin + seconds for seconds in _WEEK_AND_MONTH if self.begin + seconds > date)
+        stop = min([*fixed, self.end])
+        nearest = min(self._pending(sleepers), key=lambda sleeper: sleeper.left, default=None)
+        if nearest and date + nearest.left < stop:
+            self._visits[nearest.process, round(nearest.length / HOUR)] += 1
+            stop = date + nearest.left
+        return stop + _JUST_AFTER
+
+    def is_over(self, date: float, sleepers: Sequence[Sleeper]) -> bool:
+        if date >= self.end or self.end < self.begin + YEAR:
+            return date >= self.end
+        return not sleepers or (date >= self.begin + _WEEK_AND_MONTH[-1] and not self._pending(sleepers))
+
+    def _pending(self, sleepers: Sequence[Sleeper]) -> list[Sleeper]:
+        """The long waits whose deadlines are still to be visited."""
+        visits = Counter(process for process, _ in self._visits)
+        return [
+            sleeper
+            for sleeper in sleepers
+            if DAY_AND_NIGHT < sleeper.length < YEAR
+            and visits[sleeper.process] < _DISTANT_VISITS
+            and self._visits[sleeper.process, round(sleeper.length / HOUR)] < _RUNS
+        ]
+
+
+def itinerary_for(begin: float, seconds: float, close: float) -> Itinerary:
+    """See ``Itinerary``."""
+    return Weeks(begin, seconds) if seconds > 2 * DAY else Itinerary(begin, seconds, close)
 
 
 def next_tick(sleepers: Sequence[Sleeper], silence: float) -> float:

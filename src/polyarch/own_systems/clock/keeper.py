@@ -25,6 +25,8 @@ _DROWSY, _DROWSY_SECONDS = 10, 1.0
 wait often follows another, and cannot begin before each sleeper's slice has ended."""
 _ALIVE = SECOND // 20
 """A sleeper that is so late with its next slice has ended, is frozen, or waits for a core."""
+_FAR = 10 * SECOND
+"""A shorter leap skips a wait, and not a stretch of the day."""
 _LOOK = 0.001
 _RETURN = 0.1
 """Seconds for which a thread that has woken is expected to sleep again."""
@@ -127,6 +129,7 @@ class Keeper:
         self._falling_asleep = asyncio.get_running_loop().call_later(_DROWSY_SECONDS, self._set_slices, CALM)
         for dial in self._dials.values():
             dial.set_gate(Gate.OPEN)
+            dial.let_loops_catch_up(False)
         return await self.read()
 
     async def leap(self, date: float, wakes_stores: bool = True) -> Reading:
@@ -138,7 +141,10 @@ class Keeper:
                 dial.set_gate(Gate.CLOSED)
             await self._until_quiet()
             present = time.time_ns() + self._passed - self._set_back
-            self._passed += max(0, round(date * SECOND) - present)
+            length = max(0, round(date * SECOND) - present)
+            self._passed += length
+            for dial in programs:
+                dial.let_loops_catch_up(length >= _FAR)
             for dial in self._dials.values():
                 dial.set_passed(self._passed)
             if wakes_stores:

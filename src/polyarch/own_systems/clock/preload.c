@@ -23,6 +23,7 @@
 #include <sys/syscall.h>
 #include <sys/time.h>
 #include <sys/timerfd.h>
+#include <sys/uio.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -32,13 +33,20 @@
 #define BRIEF (20 * MILLISECOND) /* a shorter wait is part of some work, and ends without permission */
 #define ABANDONED (2 * SECOND)   /* a slot that has not been renewed for so long is free */
 #define SLOTS 256
+#ifndef SYS_epoll_pwait2
+#define SYS_epoll_pwait2 441
+#endif
+/* Processor time for the first round of a loop that only counts, for each further round, and for all after a leap. */
+#define COLD_ROUND (2 * MILLISECOND)
+#define IDLE_ROUND 40000LL
+#define ALL_ROUNDS (100 * MILLISECOND)
 #define REAL(name) static typeof(name) *real; if (!real) real = next(#name)
 
 enum { OPEN, FORKS_ONLY, CLOSED }; /* whose timeouts may end */
 enum { FUTEX_WAIT = 0, FUTEX_WAIT_BITSET = 9, FUTEX_PRIVATE = 128, FUTEX_REALTIME = 256 };
 
 struct slot { int64_t thread, deadline, length, renewed, is_fork; };
-struct dial { int64_t passed, skew, slice, gate, has_alarm, has_timerfd, has_socket_timeout; struct slot slots[SLOTS]; int64_t napped; };
+struct dial { int64_t passed, skew, slice, gate, has_alarm, has_timerfd, has_socket_timeout; struct slot slots[SLOTS]; int64_t napped, catches_up; };
 struct wait { int64_t deadline, length; volatile struct slot *slot; };
 
 static struct dial unconnected = {.slice = NEVER};
@@ -203,6 +211,27 @@ static int is_over(struct wait *wait) {
     return wait->length < BRIEF || gate == OPEN || (gate == FORKS_ONLY && getpid() != first_pid);
 }
 
+/* A loop that counts short sleeps must make all that a leap has skipped.  So after a leap, the same sleep ends at
+   once until the thread has caught up.  That stops as soon as the loop does anything else, so a timer fires once. */
+static thread_local __attribute__((tls_model("initial-exec"))) struct { int64_t behind, length, allowed, last; } loop;
+
+static void note_lateness(struct wait *wait) {
+    loop.behind = dial->catches_up ? now(CLOCK_MONOTONIC) - wait->deadline : 0;
+    if (loop.behind < wait->length) return;
+    loop.length = wait->length;
+    loop.allowed = actual(CLOCK_THREAD_CPUTIME_ID) + COLD_ROUND, loop.last = loop.allowed + ALL_ROUNDS;
+}
+
+static int is_skipped(struct wait *wait) {
+    int is_the_same = wait->length >= BRIEF && llabs(wait->length - loop.length) < loop.length / 3;
+    if (loop.behind >= wait->length && is_the_same) {
+        int64_t spent = actual(CLOCK_THREAD_CPUTIME_ID);
+        loop.behind -= wait->length, loop.allowed += IDLE_ROUND;
+        if (spent < loop.allowed && spent < loop.last) return 1;
+    }
+    return loop.behind = 0;
+}
+
 static void end(struct wait *wait) { if (wait->slot) wait->slot->renewed = 0, wait->slot->deadline = 0; }
 
 /* Makes a call with the timeout ``part``, until it has another result than a timeout, or the wait is over. */
@@ -222,7 +251,9 @@ int clock_nanosleep(clockid_t clock, int flags, const struct timespec *t, struct
     int is_shifted = clock == CLOCK_REALTIME || clock == CLOCK_MONOTONIC || clock == CLOCK_BOOTTIME;
     if (!is_valid(t) || !is_shifted) return real(clock, flags, t, left);
     struct wait wait = flags & TIMER_ABSTIME ? wait_until(clock, t) : wait_for(ns(t));
+    if (is_skipped(&wait)) return 0;
     SLICED(wait, real(CLOCK_MONOTONIC, 0, &part, 0), !result);
+    note_lateness(&wait);
     if (result && left && !(flags & TIMER_ABSTIME)) *left = spec(left_of(&wait));
     return result;
 }
@@ -268,6 +299,13 @@ int epoll_pwait(int file, struct epoll_event *events, int most, int ms, const si
     return result;
 }
 
+int epoll_pwait2(int file, struct epoll_event *events, int most, const struct timespec *t, const sigset_t *mask) {
+    if (!is_valid(t)) return kernel(SYS_epoll_pwait2, file, (long)events, most, (long)t, (long)mask, _NSIG / 8);
+    struct wait wait = wait_for(ns(t));
+    SLICED(wait, kernel(SYS_epoll_pwait2, file, (long)events, most, (long)&part, (long)mask, _NSIG / 8), !result);
+    return result;
+}
+
 int epoll_wait(int file, struct epoll_event *events, int most, int ms) { return epoll_pwait(file, events, most, ms, 0); }
 
 static void copy_sets(fd_set **to, fd_set **from, size_t size) {
@@ -302,7 +340,9 @@ int sem_timedwait(sem_t *semaphore, const struct timespec *t) {
     REAL(sem_timedwait);
     if (!is_valid(t)) return real(semaphore, t);
     struct wait wait = wait_until(CLOCK_REALTIME, t);
+    if (is_skipped(&wait)) return sem_trywait(semaphore) ? (errno = ETIMEDOUT, -1) : 0;
     SLICED(wait, real(semaphore, FROM_NOW(CLOCK_REALTIME)), result && errno == ETIMEDOUT);
+    if (result) note_lateness(&wait);
     return result;
 }
 
@@ -310,7 +350,9 @@ int sem_clockwait(sem_t *semaphore, clockid_t clock, const struct timespec *t) {
     REAL(sem_clockwait);
     if (!is_valid(t)) return real(semaphore, clock, t);
     struct wait wait = wait_until(clock, t);
+    if (is_skipped(&wait)) return sem_trywait(semaphore) ? (errno = ETIMEDOUT, -1) : 0;
     SLICED(wait, real(semaphore, clock, FROM_NOW(clock)), result && errno == ETIMEDOUT);
+    if (result) note_lateness(&wait);
     return result;
 }
 
@@ -348,15 +390,41 @@ long syscall(long number, ...) {
     for (int i = 0; i < 6; i++) a[i] = va_arg(arguments, long);
     va_end(arguments);
     if (number == SYS_clock_gettime && a[1]) return clock_gettime(a[0], (struct timespec *)a[1]);
+    if (number == SYS_epoll_pwait2) return epoll_pwait2(a[0], (void *)a[1], a[2], (void *)a[3], (void *)a[4]);
     int operation = a[1] & ~(FUTEX_PRIVATE | FUTEX_REALTIME);
     int is_wait = number == SYS_futex && (operation == FUTEX_WAIT || operation == FUTEX_WAIT_BITSET);
     const struct timespec *t = (void *)a[3];
+    loop.behind = 0;
     if (!is_wait || !is_valid(t)) return kernel(number, a[0], a[1], a[2], a[3], a[4], a[5]);
     clockid_t clock = a[1] & FUTEX_REALTIME ? CLOCK_REALTIME : CLOCK_MONOTONIC;
     struct wait wait = operation == FUTEX_WAIT ? wait_for(ns(t)) : wait_until(clock, t);
     SLICED(wait, kernel(number, a[0], a[1], a[2], (long)(operation == FUTEX_WAIT ? &part : FROM_NOW(clock)), a[4], a[5]),
            result < 0 && errno == ETIMEDOUT);
     return result;
+}
+
+/* -- the deeds that end a loop's catching up -- */
+
+#define DEED(type, name, parameters, ...) \
+    type name parameters { REAL(name); loop.behind = 0; return real(__VA_ARGS__); }
+
+DEED(ssize_t, write, (int file, const void *data, size_t size), file, data, size)
+DEED(ssize_t, writev, (int file, const struct iovec *parts, int count), file, parts, count)
+DEED(ssize_t, pwrite, (int file, const void *data, size_t size, off_t at), file, data, size, at)
+DEED(ssize_t, send, (int file, const void *data, size_t size, int flags), file, data, size, flags)
+DEED(ssize_t, sendmsg, (int file, const struct msghdr *message, int flags), file, message, flags)
+DEED(int, fchmod, (int file, mode_t mode), file, mode)
+DEED(int, futimens, (int file, const struct timespec times[2]), file, times)
+DEED(int, sem_post, (sem_t *semaphore), semaphore)
+
+ssize_t large_pwrite(int, const void *, size_t, off_t) __asm__("pwrite64") __attribute__((alias("pwrite")));
+
+ssize_t noted_sendto(int, const void *, size_t, int, const void *, socklen_t) __asm__("sendto"); /* the headers differ */
+ssize_t noted_sendto(int file, const void *data, size_t size, int flags, const void *to, socklen_t length) {
+    static typeof(noted_sendto) *real;
+    if (!real) real = next("sendto");
+    loop.behind = 0;
+    return real(file, data, size, flags, to, length);
 }
 
 /* -- timers of the kernel, which keep the real time: the dial only says that there are some -- */

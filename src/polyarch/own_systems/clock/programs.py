@@ -7,6 +7,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import re
 import struct
 import sys
 from collections.abc import Iterable
@@ -27,6 +28,9 @@ _WRAPPERS = {
 """They only wait for other programs."""
 _BUILD_TOOLS = {"go", "esbuild"}
 """They are written in Go, and stay beside the program that they have built."""
+_C_LIBRARY = re.compile(rb"/(libc[.-]|ld-musl)|polyarch-clock/")
+_EVENT_WAITS = ("22", "73", "441") if os.uname().machine == "aarch64" else ("7", "232", "271", "281", "441")
+"""The numbers of the system calls of ``poll`` and ``epoll``."""
 
 
 def unmoved(pids: Iterable[int]) -> list[str]:
@@ -48,7 +52,25 @@ def _why_unmoved(pid: int) -> str:
     except PermissionError:
         return "cannot be inspected"
     has_a_dial = any(b" rw-s " in line and b"polyarch-clock/" in line for line in mapped)
-    return "" if has_a_dial or not mapped else "is linked statically, or has dropped LD_PRELOAD"
+    if mapped and not has_a_dial:
+        return "is linked statically, or has dropped LD_PRELOAD"
+    return "waits without the C library, so the clock does not see it" if _waits_unseen(pid, mapped) else ""
+
+
+def _waits_unseen(pid: int, mapped: list[bytes]) -> bool:
+    """Whether an event loop is blocked in a system call that its own code has made, as that of Bun is."""
+    libraries = [_addresses_in(line) for line in mapped if _C_LIBRARY.search(line)]
+    for thread in Path(f"/proc/{pid}/task").iterdir():
+        with contextlib.suppress(OSError):  # it has ended
+            words = (thread / "syscall").read_text().split()
+            if words[0] in _EVENT_WAITS and not any(int(words[-1], 16) in code for code in libraries):
+                return True
+    return False
+
+
+def _addresses_in(mapping: bytes) -> range:
+    begin, end = mapping.split()[0].split(b"-")
+    return range(int(begin, 16), int(end, 16))
 
 
 def _section_names(program: str) -> bytes:

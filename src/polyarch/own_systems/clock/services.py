@@ -15,6 +15,8 @@ STORES = "PostgreSQL", "Redis", "MySQL"
 """The products that share the clock.  Brokers keep the real time, since a leap would end their sessions."""
 WITHOUT_SESSIONS = ("", *STORES, "nginx")
 """The products that bear any number of leaps.  The clients of others would miss their servers' heartbeats."""
+TOLERATED_SKEW = {"MinIO": 15 * 60.0}
+"""The products that keep the real time and check the dates of requests, with the seconds that they allow."""
 
 
 def clocked(services: Iterable[tuple[str, Service]]) -> tuple[list[str], list[str]]:

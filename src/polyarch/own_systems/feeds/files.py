@@ -39,7 +39,7 @@ class Files:
     ) -> dict[str, Any]:
         """The ``changes`` and the ``databases``, each with its store first; what is ``hidden``, with the
         reasons; and the number of the current ``state``.  ``in_full`` adds all ``files`` and ``columns``,
-        and the numbers of ``rows``."""
+        the numbers of ``rows``, and the ``times`` at which plain files were written."""
         os.makedirs(self.scratch, exist_ok=True)
         found, hidden = list[tuple[object, ...]](), dict[str, str]()
         with self.lock:
@@ -63,25 +63,34 @@ class Files:
         return [tree for tree in self.trees.values() if not tree.is_opaque]
 
     def _inventory(self) -> dict[str, Any]:
-        files, columns, rows = [], [], []
+        files, columns, rows, times = [], [], [], {}
         for tree in self._readable:
             for name, entry in tree.entries.items():
                 if not stat.S_ISDIR(entry.mode):
                     files.append((tree.folder.store, tree.folder.show(name), entry.is_database))
+                if stat.S_ISREG(entry.mode) and not entry.is_database and tree.counts(name):
+                    times[tree.folder.show(name)] = entry.modified
                 if entry.is_database and entry.chunks:
                     columns += tree.database(name).columns()
                     rows += tree.database(name).count_rows()
-        return {"files": files, "columns": columns, "rows": rows}
+        return {"files": files, "columns": columns, "rows": rows, "times": times}
 
     def rewind(
-        self, state: int, products: Collection[str] = (), below: str = "", stopped: Collection[str] = ()
+        self,
+        state: int,
+        products: Collection[str] = (),
+        below: str = "",
+        stopped: Collection[str] = (),
+        without: Collection[str] = (),
     ) -> dict[str, Any]:
         """Go from the state of the latest look to another.  Returns the ``state`` reached, and the reasons
         for any ``failures``.  The files of a server are never written; ``products`` have their own feeds.
         ``below``: a folder, if only its plain files are to be put back.  Nothing is written if the files
-        of a store differ, unless it is ``stopped``; the result then lists it as ``running``."""
+        of a store differ, unless it is ``stopped``; the result then lists it as ``running``.
+        ``without``: the paths of files that are removed."""
         with self.lock:
             difference, failures = self.history.difference_to(state), []
+            unwanted = {*without}
             wanted: dict[str, dict[str, Entry | None]] = {path: {} for path in self.trees}
             for path, name, entry in sorted(difference, key=difference.__getitem__):
                 is_inside = f"{self.trees[path].folder.show(name)}/".startswith(f"{below}/")
@@ -91,6 +100,10 @@ class Files:
                     wanted[path][name] = entry if difference[path, name, entry] > 0 else None
                 elif server not in products:
                     failures.append(f"{self.trees[path].folder.show(name)} belongs to a {server} server")
+            for path, tree in self.trees.items() if without else ():
+                wanted[path] |= dict.fromkeys(
+                    name for name in tree.entries if tree.folder.show(name) in unwanted
+                )
             owners = {
                 name for path in wanted if wanted[path] for name in self.trees[path].folder.store.split("+")
             }

@@ -168,10 +168,17 @@ class Lab(Commander):
         return await self.ask("written", services=services, stores=stores, in_full=in_full)
 
     async def rewind_files(
-        self, state: int, products: Sequence[str], below: str = "", stopped: Sequence[str] = ()
+        self,
+        state: int,
+        products: Sequence[str],
+        below: str = "",
+        stopped: Sequence[str] = (),
+        without: Sequence[str] = (),
     ) -> Any:
         """Put the files back into a state that ``written`` has named (``Files.rewind``)."""
-        return await self.ask("rewind_files", state=state, products=products, below=below, stopped=stopped)
+        return await self.ask(
+            "rewind_files", state=state, products=products, below=below, stopped=stopped, without=without
+        )
 
     async def transactions(self, process: str, order: dict[str, Any]) -> Any:
         """Watch and strike a process's transactions in SQLite (``transactions/tracer.py``)."""

@@ -44,9 +44,9 @@ class Data:
         return await asyncio.to_thread(self.tracers.ask, self.instances[process], told)
 
     async def do_rewind_files(
-        self, state: int, products: list[str], below: str, stopped: list[str]
+        self, state: int, products: list[str], below: str, stopped: list[str], without: list[str]
     ) -> object:
-        return await asyncio.to_thread(self.files.rewind, state, products, below, stopped)
+        return await asyncio.to_thread(self.files.rewind, state, products, below, stopped, without)
 
     async def do_why_shared(self, process: str, port: int) -> str:
         instance, has_ways_out = self.instances[process], bool(self.description.outside)

@@ -84,7 +84,12 @@ class Operations(Protocol):
         ``stores``: those of them whose files are only to be put back."""
 
     async def rewind_files(
-        self, state: int, products: Sequence[str], below: str = "", stopped: Sequence[str] = ()
+        self,
+        state: int,
+        products: Sequence[str],
+        below: str = "",
+        stopped: Sequence[str] = (),
+        without: Sequence[str] = (),
     ) -> Any:
         """Put the files back into a state that ``written`` has named (``Files.rewind``)."""
 

@@ -42,6 +42,8 @@ LIMITS = (
     "that they go to.",
     "Other users of this machine can connect to the services.",
 )
+PROJECT = "project"
+"""The name of the project's copy."""
 _USUAL_PORTS = {
     "http": 80, "https": 443, "postgres": 5432, "postgresql": 5432, "redis": 6379, "mysql": 3306,
     "amqp": 5672, "mongodb": 27017, "nats": 4222,
@@ -162,7 +164,7 @@ class PortsLaboratory(Laboratory):
         names = {
             other: name for name, s in self.services.items() for other in (name, *s.aliases, *s.addresses)
         }
-        project = {self.description.root: self.copy(self.description.root, self.folder / "project")}
+        project = {self.description.root: self.copy(self.description.root, self.folder / PROJECT)}
         others: dict[tuple[str, ...], str] = {}
         for number, instance in enumerate(self.instances.values()):
             service = instance.service
@@ -176,6 +178,8 @@ class PortsLaboratory(Laboratory):
             for volume in sorted(service.volumes, key=lambda volume: -len(volume.target)):
                 name = volume.name or f"{instance.name}{volume.target}"
                 place = places / f"{zlib.crc32(name.encode()):x}"  # short, since it may hold a socket
+                if volume.content is not None or os.path.isfile(volume.source):
+                    place = places / f"{place.name}-{Path(volume.target).name}"  # its ending may count
                 if volume.content is not None:
                     places.mkdir(exist_ok=True)
                     place.write_text(volume.content)
@@ -189,9 +193,9 @@ class PortsLaboratory(Laboratory):
                     moved[volume.target] = _moved(volume.source, project)
                 else:
                     if (key := (volume.source, *volume.hidden)) not in others:
-                        others[key] = self.copy(
-                            volume.source, self.folder / f"copy{len(others)}", volume.hidden
-                        )
+                        ending = place.name.partition("-")[2]
+                        copy = self.folder / "-".join(filter(None, (f"copy{len(others)}", ending)))
+                        others[key] = self.copy(volume.source, copy, volume.hidden)
                     moved[volume.target] = others[key]
             if is_other:
                 theirs = [path for path in moved.values() if path.startswith(f"{places}/")]

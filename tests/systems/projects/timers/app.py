@@ -33,6 +33,20 @@ def every(seconds, work):
     threading.Thread(target=run, daemon=True).start()
 
 
+def count_an_hour():
+    for _ in range(3600):
+        time.sleep(1)
+    return 0
+
+
+def behind_ticks(seconds):
+    """An event loop shows only its next tick."""
+    end = time.monotonic() + seconds
+    while time.monotonic() < end:
+        time.sleep(0.5)
+    return 0
+
+
 def is_older(key, seconds):
     return time.time() - float(redis("GET", key) or "inf") > seconds
 
@@ -82,6 +96,12 @@ def until_the_night():
     return (night - time.time()) % DAY
 
 
+def until_the_month_is_over():
+    while not (placed := redis("GET", "placed")):
+        time.sleep(1)
+    return max(float(placed) + 30 * DAY - time.time(), 60)
+
+
 def serve(line):
     if line == "POST /order":
         redis("HSET", "order", "state", "new")
@@ -119,6 +139,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 TIMERS = {
     "fee": (60, take_the_fee),
+    "counted": (count_an_hour, take_the_fee),
+    "weekly": (lambda: behind_ticks(7 * DAY), take_the_fee),
+    "monthly": (until_the_month_is_over, refund),
     "payment": (2, cancel_if_unpaid),
     "overlap": (30, cancel_if_unpaid),
     "crash": (3600, lambda: SOUND or os.abort()),

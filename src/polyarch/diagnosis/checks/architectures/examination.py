@@ -9,6 +9,7 @@ import functools
 import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator, Sequence
+from pathlib import Path
 from typing import TypeVar, cast
 
 from msgspec.structs import replace
@@ -40,6 +41,9 @@ from polyarch.diagnosis.oracle.call_records import Calls
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.settings.checks import one_line
 from polyarch.experiment.trial.spec import Question
+from polyarch.own_systems.clock.itinerary import YEAR
+from polyarch.own_systems.sandbox.client import Lab
+from polyarch.own_systems.sandbox.shared_network import PROJECT, PortsLaboratory
 from polyarch.own_systems.spares import mounts_of, programs_in
 from polyarch.own_systems.system import OwnSystem, as_started
 
@@ -171,6 +175,7 @@ class MoveExamination:
             programs=instances.doubled,
             servers=[name for name in instances.doubled if name not in lab.workers],
             mounts=wait(self._mounts),
+            is_of_the_project=lambda path: Path(self.subject.description.root, path).exists(),
             single=[name for name in own if name not in instances.doubled],
             beginning=beginning,
             calls_at_start=calls,
@@ -185,6 +190,12 @@ class MoveExamination:
         for name in self.stage.instances.doubled:
             service = await as_started(self.subject.sandbox, self.subject.services[name])
             found |= mounts_of(service, self.subject.description.root)
+        sandbox = self.subject.sandbox
+        if (
+            isinstance(sandbox, Lab) and sandbox.mode == PortsLaboratory.mode
+        ):  # it names files by their copies
+            folders = sorted({path.partition("/")[0] for path in await self.visitor.changes.times_of_files()})
+            return {folder: folder == PROJECT and any(found.values()) for folder in folders}
         return found
 
     def _left_out(self, installed: int) -> Iterator[str]:
@@ -210,6 +221,8 @@ class MoveExamination:
         try:
             if known.programs:
                 known.idle = self.perform(steps.Advance(is_close=True))
+                if not known.idle.is_cut_short:
+                    known.weeks = self.perform(steps.Advance(YEAR))
             self.engine.follow(self.lab, plays.learn(known))
         except OBSTACLES as why:
             self.gaps.append(f"the journey cannot be repeated: {why}")

@@ -2,26 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 
 from polyarch.diagnosis.checks.architectures.unchanged import Difference
 from polyarch.diagnosis.findings.record import Finding, Kind, Moment, Severity
+from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.oracle.aims import Call
+from polyarch.diagnosis.oracle.usual.facts import Place
 
 _NAMED = 3
 """More names would not read as a sentence."""
-_SHORT = 5
-"""The last call of a longer request is mostly a template's, and far from its handler."""
 
 
 def finding(
     differences: Sequence[Difference], *, cause: str, title: str, evidence: str, advice: str,
     kind: Kind = "down", severity: Severity = "error", call: Call | None = None, service: str = "",
 ) -> Finding:  # fmt: skip
-    """``evidence`` is about the first difference.  ``call``: the one whose line is sought."""
+    """``evidence`` is about the first difference.  ``call``: the cause, whose line is sought."""
     pages = tuple(dict.fromkeys(difference.step.name for difference in differences))
-    call = call or (_telling_call(differences[0]) if differences else None)
-    service = service or (call.caller if call else differences[0].step.service)
+    service = service or (call.caller if call else _program_behind(differences[0]))
     if differences and _shows_other_numbers(differences[0]):
         advice += f" If this page is about its own process, set ignore: [{pages[0]}] in polyarch.yaml."
     further = {one.step.name: one for one in differences if one.step.name != pages[0]}
@@ -44,11 +43,22 @@ def _shows_other_numbers(difference: Difference) -> bool:
     return is_alone and bool(words) and all(word[-1:].isdigit() for word in words)
 
 
-def _telling_call(difference: Difference) -> Call | None:
-    """The first usual call that the step no longer makes, or else its last one."""
+def _program_behind(difference: Difference) -> str:
+    """The service that does a step's work, which may stand behind a proxy."""
+    statements = [call for call in difference.step.calls if " " in call.name]
+    call = skipped_call(difference) or next(reversed(statements), None)
+    return call.caller if call else difference.step.service
+
+
+def skipped_call(difference: Difference) -> Call | None:
+    """The first usual call that the step no longer makes."""
     made = {timed.call for timed in difference.outcome.seen.calls}
-    usual = [call for call in difference.step.calls if " " in call.name]
-    return next((call for call in usual if call not in made), usual[-1] if 0 < len(usual) <= _SHORT else None)
+    return next((call for call in difference.step.calls if " " in call.name and call not in made), None)
+
+
+def call_naming(step: Shown, places: Collection[Place]) -> Call | None:
+    """The first call of a step that reads or writes in one of these places."""
+    return next((call for call in step.calls if any(place.is_named_by(call) for place in places)), None)
 
 
 def some(names: Iterable[str]) -> str:

@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Sequence
 from typing import NamedTuple
 
 from polyarch.core.redaction import redacted
-from polyarch.diagnosis.checks.architectures.findings import finding, some
+from polyarch.diagnosis.checks.architectures.findings import finding, skipped_call, some
 from polyarch.diagnosis.checks.architectures.plays import distinct, probe, rule_out_chance
 from polyarch.diagnosis.checks.architectures.unchanged import Difference, Unchanged
 from polyarch.diagnosis.engine.steps import Report, Require, Withhold
@@ -116,7 +116,10 @@ def explain(
     for cause, differences in found.items():
         title, reason, advice = (text.format(where=where, such_as=such_as) for text in _WORDS[cause])
         evidence = f"{place}, {differences[0].clause}. {reason}"
-        yield Report(finding(differences, cause=cause.value, title=title, evidence=evidence, advice=advice))
+        call = skipped_call(differences[0]) if cause is Cause.STALE else None
+        yield Report(
+            finding(differences, cause=cause.value, title=title, evidence=evidence, advice=advice, call=call)
+        )
     affected = [difference.step for differences in found.values() for difference in differences]
     if spoiled := [difference.step.name for difference in found.get(Cause.LOGINS, ())]:
         yield Withhold(f"the lost login hides any further cause in {some(spoiled)}")
@@ -246,8 +249,7 @@ def _written_folders(known: Unchanged, run: Run) -> dict[tuple[str, bool], Shown
     found: dict[tuple[str, bool], Shown] = {}
     for step, outcome in run.items():
         for path in (change.table for change in outcome.seen.changes if change.unit in ("file", "line")):
-            around = (mount for mount in known.mounts if f"{path}/".startswith(f"{mount}/"))
-            if mount := max(around, key=len, default=""):
+            if mount := known.mount_of(path):
                 top, is_nested, _ = path.removeprefix(f"{mount}/").partition("/")
                 folder = f"{mount}/{top}" if known.mounts[mount] and is_nested else mount
                 found.setdefault((folder, known.mounts[mount]), step)

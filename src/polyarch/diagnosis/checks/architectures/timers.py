@@ -14,6 +14,7 @@ from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.checkers.wording import name_of
 from polyarch.diagnosis.oracle.passages import NO_SLOW_TIMER, Passage, work_in
 from polyarch.diagnosis.oracle.usual.facts import Kind
+from polyarch.own_systems.clock.itinerary import YEAR
 
 DOUBLED = 1.5
 """Two timers do twice the work of one, but a window may hold one tick more or less."""
@@ -22,15 +23,21 @@ DOUBLED = 1.5
 def idle_work(
     known: Unchanged, instances: tuple[int, ...], frozen: Sequence[str] = ()
 ) -> Steps[Counter[Kind]]:
-    """The doses of a day and a night, with the data that the journey has left."""
+    """The doses of a day and a night, with the data that the journey has left.  Weeks follow if a timer
+    needs them."""
     yield Restart(known.end, instances)
     yield Advance(IDLE / 2, is_close=True)  # what follows a start is no timer
-    return doses(known, (yield from Advance(is_close=True, frozen=frozen)))
+    found = doses(known, (yield from Advance(is_close=True, frozen=frozen)))
+    if rare := doses(known, known.weeks).keys() - doses(known, known.idle).keys():
+        later = doses(known, (yield from Advance(YEAR)))
+        found |= Counter({kind: later[kind] for kind in later if kind in rare})
+    return found
 
 
 def kinds_of_work(known: Unchanged) -> list[Kind]:
     """All that timers have changed after the journey."""
-    return [*dict.fromkeys(kind for one in known.idle.moments for kind in work_in(known.context, one))]
+    moments = *known.idle.moments, *known.weeks.moments
+    return [*dict.fromkeys(kind for moment in moments for kind in work_in(known.context, moment))]
 
 
 def doses(known: Unchanged, passage: Passage) -> Counter[Kind]:
@@ -45,7 +52,8 @@ def doses(known: Unchanged, passage: Passage) -> Counter[Kind]:
 
 def owner(known: Unchanged, kind: Kind) -> str:
     """The service whose timer does this work."""
-    callers = (timed.call.caller for timed in known.idle.calls if kind.place.is_named_by(timed.call))
+    calls = *known.idle.calls, *known.weeks.calls
+    callers = (timed.call.caller for timed in calls if kind.place.is_named_by(timed.call))
     return next(callers, known.programs[0])
 
 
@@ -57,3 +65,7 @@ def account_for(known: Unchanged, services: Sequence[str]) -> Steps[None]:
         if service in services:
             yield Require(f"{service} {NO_SLOW_TIMER}")
             yield Remark(f"A day could not pass for {service}, because {why}.")
+    for service, why in known.weeks.unmoved:
+        if service in services and service not in dict(known.idle.unmoved):
+            yield Require(f"{service} has no timer slower than a day")
+            yield Remark(f"A week could not pass for {service}, because {why}.")

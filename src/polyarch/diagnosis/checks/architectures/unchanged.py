@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from polyarch.diagnosis.engine.scope import Scope
@@ -59,6 +59,8 @@ class Unchanged:
     end: State
     idle: Passage = dataclasses.field(default_factory=Passage)
     """What the system has done by itself after the journey."""
+    weeks: Passage = dataclasses.field(default_factory=Passage)
+    """What it has done in the weeks after that."""
     runs: list[Run] = dataclasses.field(default_factory=list)
     """The undisturbed ones.  Each began with a restart."""
     wait: float = 0.0
@@ -73,6 +75,8 @@ class Unchanged:
     """The user's programs that have no second instance."""
     mounts: Mapping[str, bool] = dataclasses.field(default_factory=dict)
     """The paths that both instances have mounted, each with whether it holds their code."""
+    is_of_the_project: Callable[[str], bool] = lambda _: False
+    """Whether the user's own folder has a file with this relative path."""
     databases: Sequence[str] = ()
     """The files of SQLite."""
     beginning: Beginning | None = None
@@ -81,6 +85,12 @@ class Unchanged:
     writes: Sequence[Shown] = ()
     """One of each kind."""
     scope: Scope = dataclasses.field(default_factory=Scope)
+
+    def mount_of(self, path: str) -> str:
+        """The innermost of the mounts that holds a file; empty if none does."""
+        return max(
+            (mount for mount in self.mounts if f"{path}/".startswith(f"{mount}/")), key=len, default=""
+        )
 
     def samples(self, step: Shown) -> list[Outcome]:
         """Its undisturbed outcomes."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Collection
 from typing import NamedTuple
 
 from polyarch.diagnosis.lab.instances.steps import Restart, Restore
@@ -13,6 +14,7 @@ from polyarch.diagnosis.oracle.checkers.wording import name_of
 from polyarch.diagnosis.oracle.observation import Context
 from polyarch.diagnosis.oracle.passages import Moment, Passage, spoken, work_in
 from polyarch.diagnosis.oracle.usual.facts import Kind
+from polyarch.own_systems.clock.itinerary import DAY_AND_NIGHT
 from polyarch.runtimes.links.protocols.names import may_write
 
 _NAMED = 3
@@ -50,6 +52,14 @@ class Day(NamedTuple):
     end: State
     """The state at the end of the journey."""
     passage: Passage
+    seconds: float = DAY_AND_NIGHT
+    """The time that is to pass in each experiment."""
+    quicker: Collection[Kind] = ()
+    """The work of timers that have their experiments in a shorter time."""
+
+    def timers(self, passage: Passage) -> list[Timer]:
+        """Those that these experiments are about."""
+        return timers_in(self.context, passage, self.quicker)
 
     def go_back(self, state: State) -> Steps[None]:
         """A scheduler would wait for a date that is now a day away, so programs with timers begin anew.
@@ -58,9 +68,9 @@ class Day(NamedTuple):
         yield Restart(state, keeps_files=True) if must_restart else Restore(state)
 
 
-def timers_in(context: Context, passage: Passage) -> list[Timer]:
+def timers_in(context: Context, passage: Passage, left_out: Collection[Kind] = ()) -> list[Timer]:
     """Work that no call explains, such as an expiry within a store, is nobody's timer."""
-    timers, known = list[Timer](), set[Kind]()
+    timers, known = list[Timer](), {*left_out}
     for moment in passage.moments:
         by_service: dict[str, Counter[Kind]] = {}
         for kind, amount in work_in(context, moment).items():
@@ -72,10 +82,11 @@ def timers_in(context: Context, passage: Passage) -> list[Timer]:
 
 
 def is_rare(context: Context, passage: Passage, timer: Timer) -> bool:
-    """Whether it does its job once, or once a day."""
+    """Whether it does its job once, or at most once a day.  A month has three stops for a weekly timer."""
+    most = 3 if timer.first.seconds > DAY_AND_NIGHT else 2
     places = {kind.place for kind in timer.work}
     changed = ({kind.place for kind in work_in(context, moment)} for moment in passage.moments)
-    return sum(bool(places & others) for others in changed) <= 2
+    return sum(bool(places & others) for others in changed) <= most
 
 
 def writes_of(timer: Timer) -> list[Call]:

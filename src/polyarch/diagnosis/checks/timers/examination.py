@@ -17,16 +17,18 @@ from polyarch.diagnosis.engine.steps import Doubt, Remark, Schedule
 from polyarch.diagnosis.findings.baseline import is_new
 from polyarch.diagnosis.findings.merging import ranked
 from polyarch.diagnosis.findings.record import Diagnosis, Finding
-from polyarch.diagnosis.lab.instances.steps import Advance, Restore
+from polyarch.diagnosis.lab.instances.steps import Advance, Restart, Restore
 from polyarch.diagnosis.lab.journey_lab import JourneyLab
 from polyarch.diagnosis.lab.journeys.shown import Shown, State
 from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.aims import KILLED, RACE, TIMERS, Call
 from polyarch.diagnosis.oracle.call_records import Calls, Gap
 from polyarch.diagnosis.oracle.observation import Context
+from polyarch.diagnosis.oracle.passages import work_in
 from polyarch.diagnosis.oracle.usual.facts import place_of
+from polyarch.own_systems.clock.itinerary import DAY_AND_NIGHT, YEAR
 
-_DAY, _FAULTS = "a day and a night", "faults in timers"
+_DAY, _FAULTS, _WEEKS = "a day and a night", "faults in timers", "faults in weekly timers"
 
 
 def with_time(found: Diagnosis, lab: JourneyLab, scope: Scope, end: State, deadline: float) -> Diagnosis:
@@ -56,7 +58,8 @@ def with_time(found: Diagnosis, lab: JourneyLab, scope: Scope, end: State, deadl
     calls = calls.plus(kinds).plus(Calls(not_made=(TIMERS,), timers=tuple(dict.fromkeys(sentences))))
     findings = [_completed(one, scope) for entry in engine.ledger for one in entry.findings]
     found = replace(found, calls=calls, findings=tuple(ranked([*(found.findings or ()), *findings])))
-    if (faults := engine.ledger.by_key.get(_FAULTS)) and faults.conclusion is None:
+    unfinished = (entry for entry in others if entry.key in (_FAULTS, _WEEKS) and entry.conclusion is None)
+    if faults := next(unfinished, None):
         reason = f"not all timers that change data were tested: {(faults.obstacle or why).rstrip('.')}"
         found = replace(found, undecided=(*found.undecided, reason))
     return with_timers_reached(found, lab)
@@ -83,8 +86,27 @@ def _let_a_day_pass(context: Context, end: State, writes: Sequence[Shown], scope
     if timers and scope.ways_at_calls:
         run = partial(jobs.break_the_timers, day, scope)
         planned.append(Experiment(key=_FAULTS, run=run, phase=1))
-    yield Schedule(planned)
+    yield Schedule([*planned, *(yield from _let_weeks_pass(day, scope))])
     return Finished("" if unmoved else f"{_DAY} have passed")
+
+
+def _let_weeks_pass(day: Day, scope: Scope) -> Steps[list[Experiment]]:
+    """Go on from the end of the day.  Returns the experiments on the timers that only fire now."""
+    passage = yield from Advance(YEAR)
+    for service, why in passage.unmoved:
+        if service not in dict(day.passage.unmoved):
+            yield Remark(f"The weekly and monthly timers of {service} were not tested, because {why}.")
+    quicker = {kind for moment in day.passage.moments for kind in work_in(day.context, moment)}
+    weeks = day._replace(passage=passage, seconds=YEAR, quicker=quicker)
+    timers = weeks.timers(passage)
+    for timer in timers:
+        first = timer.first._replace(seconds=DAY_AND_NIGHT + timer.first.seconds)
+        yield Remark(timer._replace(first=first).sentence)
+    if passage.is_cut_short or (passage.calls and not day.passage.calls):
+        yield Restart(day.end, keeps_files=True)  # the experiments on the day would not do that
+    if not (timers and scope.ways_at_calls) or passage.is_cut_short:
+        return []
+    return [Experiment(key=_WEEKS, run=partial(jobs.break_the_timers, weeks, scope), phase=1)]
 
 
 def _unexpired(context: Context, writes: Sequence[Shown], services: Sequence[str]) -> Iterator[Gap]:

@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from functools import partial
 
-from polyarch.diagnosis.checks.timers.day import Day, Timer, is_rare, timers_in, writes_of
+from polyarch.diagnosis.checks.timers.day import Day, Timer, is_rare, writes_of
 from polyarch.diagnosis.engine.experiment import Conclusion, Finished, NotApplicable
 from polyarch.diagnosis.engine.scope import Scope
 from polyarch.diagnosis.engine.steps import Remark, Report
@@ -21,7 +21,7 @@ from polyarch.diagnosis.oracle.aims import AT_A_CALL, KILLED, LOST_REPLY, LOST_R
 from polyarch.diagnosis.oracle.checkers.wording import name_of, told
 from polyarch.diagnosis.oracle.passages import Passage, spoken, work_in
 from polyarch.diagnosis.oracle.usual.facts import Kind
-from polyarch.own_systems.clock.itinerary import HOUR, MINUTE
+from polyarch.own_systems.clock.itinerary import DAY_AND_NIGHT, HOUR, MINUTE
 from polyarch.own_systems.clock.services import WITHOUT_SESSIONS
 
 _Experiment = Callable[[], Steps[Finding | None]]
@@ -33,11 +33,11 @@ _DOWN, _CATCHING_UP = 5 * MINUTE, 2 * HOUR
 
 def break_the_timers(day: Day, scope: Scope) -> Steps[Conclusion]:
     """The control begins with a restart like each experiment, so that their calls have the same numbers."""
-    if not any(_experiments(day, day.passage, timer, scope) for timer in timers_in(day.context, day.passage)):
+    if not any(_experiments(day, day.passage, timer, scope) for timer in day.timers(day.passage)):
         return NotApplicable()
     yield from day.go_back(day.end)
-    control = yield from Advance()
-    for timer in timers_in(day.context, control):
+    control = yield from Advance(day.seconds)
+    for timer in day.timers(control):
         for experiment in _experiments(day, control, timer, scope):
             if (yield from _report_if_it_repeats(timer, experiment)):
                 break
@@ -106,7 +106,7 @@ def _runs(day: Day, passage: Passage, timer: Timer) -> dict[Kind, float]:
 
 def _strike(day: Day, control: Passage, timer: Timer, aim: Aim) -> Steps[Finding | None]:
     yield from day.go_back(day.end)
-    passage = yield from Advance(aim=aim)
+    passage = yield from Advance(day.seconds, aim=aim)
     premise = AT_A_CALL[aim.way].clause.format(call=aim.call.name, caller=aim.call.caller)
     if not passage.has_struck or len(passage.unmoved) > len(control.unmoved):
         yield Remark(f"It is unknown what becomes of {timer.name} if {premise}.")
@@ -122,8 +122,9 @@ def _strike(day: Day, control: Passage, timer: Timer, aim: Aim) -> Steps[Finding
     if is_single and runs[most] > usual[most]:
         clause = told(most, frozenset(), *(timer.work[most] * one[most] for one in (usual, runs)))
         is_harm = most.unit == "call" or hints.MONEY.search(name_of(most))  # other work may belong to a start
+        span = "a month" if day.seconds > DAY_AND_NIGHT else "a day"
         advice = "Do the work and mark it as done in one transaction, or give it an idempotency key."
-        found = _finding(timer, most, aim.way, f"If {premise} in a timer, {clause} within a day.", advice)
+        found = _finding(timer, most, aim.way, f"If {premise} in a timer, {clause} within {span}.", advice)
         return found(
             kind="twice",
             cause="timer-twice",

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import math
 import os
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 from polyarch.core import Response
 from polyarch.core.control import Experimenter
@@ -20,8 +21,9 @@ from polyarch.diagnosis.oracle.observation import Timed
 from polyarch.diagnosis.oracle.passages import WINDOW, Moment, Passage
 from polyarch.diagnosis.oracle.usual.costs import service_of
 from polyarch.own_systems.clock.build import library
-from polyarch.own_systems.clock.itinerary import Itinerary
+from polyarch.own_systems.clock.itinerary import itinerary_for
 from polyarch.own_systems.clock.keeper import Reading
+from polyarch.own_systems.clock.services import TOLERATED_SKEW
 from polyarch.own_systems.feeds.feed import net
 from polyarch.runtimes.links.protocols.names import may_write
 
@@ -122,7 +124,8 @@ class Clock:
             await log.look(x)
             await log.close_moment(WINDOW, must_read=True)
         if not self.obstacle and {*map(service_of, programs)} - dict(unmoved).keys():
-            unmoved += await self._travel(x, order, log, is_close=order.is_close and not unmoved)
+            missed = await self._travel(x, order, log, is_close=order.is_close and not unmoved)
+            unmoved += [*self._refused_for_their_dates(log), *missed]
         if down:
             await awaited(self.instances.start_processes(down))
             await log.look(x)
@@ -141,11 +144,13 @@ class Clock:
         """Go from stop to stop.  Returns the services whose timers may have been missed on the way."""
         ended, self._is_ahead = len(self.visitor.ended), True
         reading = await awaited(self.operations.clock("begin"))
-        itinerary = Itinerary(reading.date, order.seconds, close=WINDOW * is_close)
+        itinerary = itinerary_for(reading.date, order.seconds, close=WINDOW * is_close)
         connections = await awaited(self.operations.connections())
         needs_stores = bool(order.until) or any(one.waits is not None for one in connections)
         try:
-            while reading.date < itinerary.end and not (self.visitor.ended[ended:] or self.visitor.joining):
+            while not itinerary.is_over(reading.date, reading.sleepers):
+                if self.visitor.ended[ended:] or self.visitor.joining:
+                    break
                 stop = itinerary.next_stop(reading.date, reading.sleepers)
                 seconds = reading.date - itinerary.begin
                 ends_the_window = is_close and seconds >= WINDOW
@@ -172,6 +177,14 @@ class Clock:
         finally:
             await awaited(self.operations.clock("end"))
         return self._missed(reading, self.visitor.ended[ended:], is_cut_short=log.is_cut_short)
+
+    def _refused_for_their_dates(self, log: _Log) -> Iterator[tuple[str, str]]:
+        """The services that have called a store whose clock stays behind, and that minds it."""
+        products = self.visitor.context.products
+        for moment in log.moments:
+            for call in (timed.call for timed in moment.calls):
+                if moment.seconds > TOLERATED_SKEW.get(products.get(call.callee, ""), math.inf):
+                    yield call.caller, f"{call.callee} keeps the real time, and refuses a clock that is ahead"
 
     async def _strike(self, x: Experimenter, order: steps.Advance, log: _Log) -> None:
         if self.visitor.hits and not log.has_struck:

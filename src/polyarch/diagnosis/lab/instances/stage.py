@@ -47,6 +47,8 @@ class MoveStage:
         if self.visitor.hits:  # a call that was held arrives now
             await x.sleep(QUIET)
         await self.restore(x, order.state)
+        if order.without:
+            await awaited(self.visitor.changes.remove_files(order.without))
         await awaited(self.instances.start(order.instances))
         for instance in reversed(order.instances):
             await awaited(self.instances.steer(instance))

@@ -59,6 +59,8 @@ class Restart(Step[None]):
     instances: tuple[int, ...] = (FIRST,)
     keeps_files: bool = False
     """Whether the first instance keeps the files that it has written outside its volumes."""
+    without: Sequence[str] = ()
+    """The files in volumes that are removed before the start."""
 
 
 @dataclass(frozen=True)
@@ -144,6 +146,11 @@ class Skew(Step[bool]):
     is_new_work = False
     instance: int
     seconds: float
+
+
+@dataclass(frozen=True)
+class NewFiles(Step[list[str]]):
+    """List the plain files in volumes that have been written since this copy was made."""
 
 
 @dataclass(frozen=True)

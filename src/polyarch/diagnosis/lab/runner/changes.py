@@ -353,6 +353,22 @@ class Changes:
         feeds that were not put back, each with the reason."""
         return await self._alone(self._rewind_all(self._marks[mark]))
 
+    async def times_of_files(self) -> Mapping[str, int]:
+        """By path, when each plain file was last written, in nanoseconds since 1970."""
+        found = await self._alone(self.volumes.report_of(in_full=True))
+        return dict(found.get("times", {}))
+
+    async def remove_files(self, paths: Sequence[str]) -> None:
+        """``Unreadable`` if that fails.  The next rewind brings them back."""
+        await self.read()
+        operations = self.volumes.subject.operations
+        if self.volumes.why_shared or operations is None:
+            raise Unreadable(self.volumes.why_shared)
+        found = await self._alone(operations.rewind_files(self.volumes.state, (), without=paths))
+        if found["failures"]:
+            raise Unreadable(found["failures"][0])
+        await self.read()
+
     async def rewind_folder(self, mark: int, folder: str) -> None:
         """Put back only the plain files in a folder.  ``Unreadable`` if that fails."""
         await self.read()

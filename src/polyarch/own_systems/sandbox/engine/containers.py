@@ -457,11 +457,16 @@ class Containers(Boundary, Spares, Timing):
         return await asyncio.to_thread(self._written.changes, stores, in_full=in_full)
 
     async def rewind_files(
-        self, state: int, products: Sequence[str], below: str = "", stopped: Sequence[str] = ()
+        self,
+        state: int,
+        products: Sequence[str],
+        below: str = "",
+        stopped: Sequence[str] = (),
+        without: Sequence[str] = (),
     ) -> Any:
         """Put the files back into a state that ``written`` has named (``Files.rewind``)."""
         assert self._written is not None
-        return await asyncio.to_thread(self._written.rewind, state, products, below, stopped)
+        return await asyncio.to_thread(self._written.rewind, state, products, below, stopped, without)
 
     async def transactions(self, process: str, order: dict[str, Any]) -> Any:
         """Watch and strike a process's transactions in SQLite (``transactions/tracer.py``)."""

@@ -73,10 +73,12 @@ class Written:
             found = self._ask(folders=self.folders, stores=stores, in_full=in_full)
             return found | {"shared": self.why_shared, "hidden": found["hidden"] | self.hidden}
 
-    def rewind(self, state: int, products: Sequence[str], below: str, stopped: Sequence[str]) -> Any:
+    def rewind(
+        self, state: int, products: Sequence[str], below: str, stopped: Sequence[str], without: Sequence[str]
+    ) -> Any:
         """See ``Files.rewind``."""
         with self.lock:
-            return self._ask(state=state, products=products, below=below, stopped=stopped)
+            return self._ask(state=state, products=products, below=below, stopped=stopped, without=without)
 
     def _follow_starts(self, stores: Sequence[str]) -> None:
         """Each start mounts a container's layer anew.  The layers of a program with two instances are left

@@ -8,6 +8,7 @@ from functools import partial
 
 from polyarch.diagnosis.checks.architectures import assets, live_pages, timers
 from polyarch.diagnosis.checks.architectures.findings import finding, some
+from polyarch.diagnosis.checks.architectures.first_start import try_another_first_start
 from polyarch.diagnosis.checks.architectures.local_state import Cause, Suspect, explain, try_without_files
 from polyarch.diagnosis.checks.architectures.move import Move
 from polyarch.diagnosis.checks.architectures.plays import before, distinct, play, probe
@@ -55,6 +56,7 @@ def experiments(known: Unchanged) -> Steps[str]:
         )
     affected = yield from explain(known, suspects, partial(_repeat, known), _PLACE)
     yield from try_without_files(known, run, affected, _PLACE)
+    yield from try_another_first_start(known, run, affected, _PLACE)
     yield from _timers(known)
     if workers := [name for name in known.programs if name not in known.servers]:
         yield Remark(f"No request starts {some(workers)}, which kept running as before.")

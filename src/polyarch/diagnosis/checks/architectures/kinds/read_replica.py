@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from functools import partial
 
 from polyarch.diagnosis.checks.architectures.databases import Replica, attached_replica
-from polyarch.diagnosis.checks.architectures.findings import finding, some
+from polyarch.diagnosis.checks.architectures.findings import call_naming, finding, some
 from polyarch.diagnosis.checks.architectures.move import Move
 from polyarch.diagnosis.checks.architectures.plays import before, distinct, play
 from polyarch.diagnosis.checks.architectures.unchanged import Difference, Unchanged
@@ -20,6 +20,7 @@ from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.aims import Call
 from polyarch.diagnosis.oracle.outages import counted
+from polyarch.diagnosis.oracle.usual.facts import place_of
 from polyarch.runtimes.links.protocols.names import may_write
 
 Differences = dict[Shown, Difference]
@@ -109,15 +110,17 @@ class _Lag:
         (severity, title, advice), first = _WORDS[cause], differences[0]
         write = self.write_before(first.step)
         refused = self._refused_write(first.step) if cause == "primary-always" else None
+        lagging = None
         if refused or not (first.page or first.rows):
             evidence = f"{first.step.name} writes to {self.replica.store}, which a standby refuses."
         elif cause in ("fails-without-lag", "primary-always") or write is None:
             evidence = f"With a standby that has all earlier writes, {first.clause}."
         else:
             evidence = f"While the standby lags behind {write.name}, {first.clause}. Without lag, it works."
+            lagging = call_naming(first.step, {place_of(change) for change in write.seen.changes})
         return finding(
             differences, cause=cause, title=title, evidence=evidence, advice=advice, severity=severity,
-            kind="down" if severity == "error" else "risk", call=refused,
+            kind="down" if severity == "error" else "risk", call=refused or lagging,
         )  # fmt: skip
 
     def _refused_write(self, page: Shown) -> Call | None:

@@ -12,6 +12,7 @@ from polyarch.diagnosis.checks.architectures import assets, clocks, live_pages, 
 from polyarch.diagnosis.checks.architectures.banners import about_banners, is_a_banner
 from polyarch.diagnosis.checks.architectures.crossing import race_across
 from polyarch.diagnosis.checks.architectures.findings import finding, some
+from polyarch.diagnosis.checks.architectures.first_start import try_another_first_start
 from polyarch.diagnosis.checks.architectures.http_caching import lifetime
 from polyarch.diagnosis.checks.architectures.local_state import Suspect, explain, try_without_files
 from polyarch.diagnosis.checks.architectures.move import Move
@@ -66,6 +67,7 @@ def experiments(known: Unchanged) -> Steps[str]:
     if runs.banners:
         yield Report(about_banners([*runs.banners.values()]))
     yield from try_without_files(known, runs.first, affected | runs.banners.keys(), _PLACE)
+    yield from try_another_first_start(known, runs.first, affected | runs.banners.keys(), _PLACE)
     affected |= yield from _jobs(known, runs.first)
     if not (yield from _timers(known)):
         yield from clocks.outlive_leases(known)
