@@ -1,8 +1,9 @@
 """The one rule for the exit code of a run on a user's system.
 
 A run passes only if it has found no error, and has judged all that it was shown.  An *open question* is a
-``?`` in a table, a step that was dropped, or a program that nothing has reached.  A baseline accepts the
-errors and the open questions that it has too.  An entry of ``ignore`` accepts the open questions of a name.
+``?`` in a table, a step that was dropped, a known write that the explorer could not make, or a program that
+nothing has reached.  A baseline accepts the errors and the open questions that it has too.  An entry of
+``ignore`` accepts the open questions of a name.
 """
 
 from __future__ import annotations
@@ -89,6 +90,8 @@ def _questions(found: Diagnosis) -> Iterator[_Question]:
                 yield _Question(row.name, reason, reason)
     for name, reason in found.dropped.items():
         yield _Question(name, "step", reason)
+    for name, reason in found.reached.missed.items() if found.reached else ():
+        yield _Question(name, "write", reason)
     for name in found.unreached:
         yield _Question(name, "program", _UNREACHED)
     for name in _unchecked_workers(found):

@@ -12,6 +12,9 @@ from polyarch.experiment.results.targets import decided
 from polyarch.report.figures import counted
 from polyarch.report.own_system.findings import by_cause
 
+_LISTED = 12
+"""A longer entry of ``ignore`` would fill the screen."""
+
 
 def exit_sentences(found: Diagnosis) -> Iterator[str]:
     """None for a run that has nothing to explain, or for a replay whose saved finding decides."""
@@ -64,8 +67,14 @@ def _no_verdict(found: Diagnosis) -> Iterator[str]:
     elif found.unjudged:
         verb = "were" if len(found.unjudged) > 1 else "was"
         yield f"The exit code is 3 because {some(found.unjudged)} {verb} not fully judged."
-        yield "Remove the cause, or accept that in polyarch.yaml:"
-        yield accepting(found.unjudged)
+        cure = "Remove the cause"
+        if found.reached and found.reached.missed.keys() >= found.unjudged.keys():
+            cure = "Show what the explorer has missed with --browse --explore"
+        if len(found.unjudged) > _LISTED:
+            yield f"{cure}, or accept that in a baseline. --full has the whole list."
+        else:
+            yield f"{cure}, or accept that in polyarch.yaml:"
+            yield accepting(found.unjudged)
     else:
         yield "The exit code is 3 because a target was not tested."
 

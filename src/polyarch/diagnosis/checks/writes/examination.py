@@ -12,6 +12,7 @@ from polyarch.diagnosis.checks.timers.examination import with_time
 from polyarch.diagnosis.checks.writes.breadth_first import BreadthFirst
 from polyarch.diagnosis.checks.writes.check import WriteCheck
 from polyarch.diagnosis.checks.writes.results import Results
+from polyarch.diagnosis.checks.writes.unseen import with_unseen_writes
 from polyarch.diagnosis.engine.copies import Share, Topic
 from polyarch.diagnosis.engine.experiment import Experiment
 from polyarch.diagnosis.engine.journey_copies import copies_for, deadline_of, lead
@@ -45,6 +46,7 @@ def examine_writes(question: Question, source: Source, scope: Scope) -> Diagnosi
             examination.trace(found.findings or ())
             of_others = (part.traced for part in examination.results.parts_of_others)
             found = with_lines(found, *examination.traces, *of_others)
+            found = with_unseen_writes(found, lab, scope, examination.engine.deadline)
             found = with_time(found, lab, scope, examination.end, examination.engine.deadline)
         except KeyboardInterrupt:
             lab.trial.stopped = True
