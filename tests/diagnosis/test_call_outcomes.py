@@ -28,6 +28,8 @@ def packet(kind, body):
         (b"", b"POST /v1/pay/17/ada@example.org?token=x HTTP/1.1\r\n", "POST /v1/pay/*/*", True),
         (b"", b"*2\r\n$3\r\nGET\r\n$9\r\nuser:anna\r\n", "GET user:*", False),
         (b"", b"*1\r\n$5\r\nMULTI\r\n*2\r\n$4\r\nINCR\r\n$3\r\na:7\r\n", "INCR a:*", True),
+        (b"", b"*2\r\n$5\r\nGETEX\r\n$1\r\na\r\n", "GETEX a", True),
+        (b"", b"*2\r\n$6\r\nHGETEX\r\n$1\r\na\r\n", "HGETEX a", True),
         (b"", b"*2\r\n$4\r\nAUTH\r\n$6\r\nsecret\r\n", SESSION, True),
         (POSTGRESQL, packet(b"Q", b'SELECT a FROM "stock" FOR UPDATE\0'), "SELECT FROM stock", False),
         (POSTGRESQL, packet(b"Q", b"update stock set n = 1\0"), "UPDATE stock", True),

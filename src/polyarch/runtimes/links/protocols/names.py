@@ -29,7 +29,8 @@ _WITHOUT_KEY = ("EVAL", "EVALSHA", "XREAD", "XREADGROUP", "SCRIPT")
 _READ = re.compile(
     r"(\w?GET\w*|HEAD|OPTIONS|SELECT FROM|BEGIN|START|ROLLBACK|SAVEPOINT|RELEASE|PREPARE|MULTI|(UN)?WATCH"
     r"|H?EXISTS|P?TTL|TYPE|KEYS|\w?SCAN|\wLEN|\wCARD|(?!ZREM|SET|ZRANGESTORE)\w+RANGE\w*|LINDEX|S\w*MEMBERS?|ZSCORE|HMGET"
-    r"|P?(UN)?SUBSCRIBE|(UN)?SUB|find|aggregate|count|distinct|finish)( |$)(?<!GETSET )(?<!GETDEL )"
+    r"|P?(UN)?SUBSCRIBE|(UN)?SUB|find|aggregate|count|distinct|finish)( |$)"
+    r"(?<!GETSET )(?<!GETDEL )(?<!GETEX )"
 )
 _LONGEST = 60
 _WORD = re.compile(r"[A-Z]?[a-z]{2,}|[A-Z][a-z]|[A-Z]{2,3}(?![a-z])")
