@@ -42,3 +42,19 @@ def test_elasticsearch_is_read_with_or_without_tls_after_an_outage(tmp_path, mon
         finally:
             server.shutdown()
             thread.join()
+
+
+@pytest.mark.parametrize("part", ["defaults", "settings", None], ids=["9.2", "set", "older"])
+def test_elasticsearch_is_asked_for_the_vectors_that_it_would_leave_out(monkeypatch, part):
+    def ask(method, target, query=None):
+        if "/_settings/" in target:
+            return {"notes": {part: {"index.mapping.exclude_source_vectors": "true"}}} if part else {}
+        assert part or "_source" not in query, "an older server refuses that option"
+        is_whole = not part or query.get("_source") == {"exclude_vectors": False}
+        hit = {"_id": "1", "_source": {"embedding": [0.5]} if is_whole else {}}
+        return {"_scroll_id": "a", "hits": {"hits": [] if "scroll_id" in query else [hit]}}
+
+    store = Elasticsearch("", ("", ""))
+    monkeypatch.setattr(store, "ask", ask)
+    monkeypatch.setattr(store, "send", lambda *_, **__: None)
+    assert [one.value for one in store.documents("notes")] == ['{"embedding": [0.5]}']

@@ -26,6 +26,7 @@ _NOT_UNDERSTOOD = ConnectionError, ssl.SSLError, http.client.BadStatusLine
 _THE_SERVERS_OWN = re.compile(r"\.(?!ds-[^.])|\.ds-ilm-history-|top_queries-|security-auditlog-")
 """Indices that begin like this, apart from those behind the application's data streams."""
 _SET_BY_THE_SERVER = re.compile(r"index\.(uuid|creation_date|provided_name|version\..*|history\.uuid)")
+_HIDES_VECTORS = "index.mapping.exclude_source_vectors"
 _SETTING = re.compile(r"[a-z0-9_]+\.[a-z0-9_.]+")
 """The variables that the images turn into settings."""
 _COPY_SETTINGS = """mkdir -p "$1/logs" "$1/config" && cp -RL "$2/." "$1/config" && chmod -R u+w "$1/config" &&
@@ -103,9 +104,10 @@ class Elasticsearch(DocumentStore):
             raise
 
     def documents(self, name: str) -> list[Document]:
-        page = self.ask(
-            "POST", f"/{quote(name, safe='')}/_search?scroll=1m", {"size": _BATCH, "sort": ["_doc"]}
-        )
+        query: dict[str, object] = {"size": _BATCH, "sort": ["_doc"]}
+        if self._hides_vectors(name):
+            query["_source"] = {"exclude_vectors": False}
+        page = self.ask("POST", f"/{quote(name, safe='')}/_search?scroll=1m", query)
         found: list[Document] = []
         while hits := page["hits"]["hits"]:
             found += [
@@ -114,6 +116,15 @@ class Elasticsearch(DocumentStore):
             page = self.ask("POST", "/_search/scroll", {"scroll": "1m", "scroll_id": page["_scroll_id"]})
         self.send("DELETE", f"/_search/scroll/{quote(page['_scroll_id'], safe='')}", allow=404)
         return found
+
+    def _hides_vectors(self, name: str) -> bool:
+        """From Elasticsearch 9.2 on, a search leaves them out by default.  Other servers refuse the option
+        that asks for them."""
+        target = (
+            f"/{quote(name, safe='')}/_settings/{_HIDES_VECTORS}?include_defaults=true&flat_settings=true"
+        )
+        index = self.ask("GET", target).get(name, {})
+        return any(index.get(part, {}).get(_HIDES_VECTORS) == "true" for part in ("settings", "defaults"))
 
     def create(self, name: str, definition: str) -> None:
         self.ask("PUT", f"/{quote(name, safe='')}", json.loads(definition))
