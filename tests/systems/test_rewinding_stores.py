@@ -84,6 +84,26 @@ def test_postgresql(tmp_path, mode):
         check_obstacles(system, system.postgresql, "users")
 
 
+def test_postgresql_with_virtual_columns(tmp_path, mode):
+    schema = """CREATE TABLE items (id int PRIMARY KEY, r int,
+        gross numeric(6, 2) GENERATED ALWAYS AS (r * 1.2));
+    CREATE TABLE notes (t text, "Big t" text GENERATED ALWAYS AS (upper(t)));
+    INSERT INTO items SELECT n, 5 FROM generate_series(1, 5) n;
+    INSERT INTO notes SELECT 'a,' || n FROM generate_series(1, 5) n"""
+    steps = [
+        "UPDATE items SET r = 7 WHERE id = 1; INSERT INTO items VALUES (6, NULL)",
+        "DELETE FROM notes WHERE t = 'a,1'; INSERT INTO notes VALUES ('b')",
+        "TRUNCATE items",
+    ]
+    with running(tmp_path, {"db": {**POSTGRESQL, "image": "postgres:18"}}, mode) as system:
+        (run := system.postgresql())(schema)
+        queries = [f"SELECT x::text FROM {name} x" for name in ("items", "notes")]
+        system.check_rewinding(run, steps, lambda: [sorted(run(text)) for text in queries])
+        assert bool(system.changes.feeds["db"].logged) == (mode == "ports")
+        run("INSERT INTO notes VALUES ('c')")
+        assert [one.after for one in system.read()] == ['{"t":"c","Big t":"C"}']
+
+
 def check_shortcuts(system, run):
     """MySQL's feed saves statements, and still misses no write."""
     feed, mark = system.changes.feeds["db"], system.changes.mark()
@@ -199,6 +219,38 @@ def test_redis(tmp_path, mode):
         system.socket()
         assert system.rewind(mark) == {}
         assert server.get("long") == b"1"
+
+
+def test_redis_with_expiring_fields(tmp_path):
+    require("redis-server")
+    with running(
+        tmp_path, {"db": {"image": "redis", "command": "redis-server --port 6379"}}, "ports"
+    ) as system:
+        server = redis.Redis(unix_socket_path=system.socket())
+        if "hexpire" not in server.command():
+            pytest.skip("fields expire from Redis 7.4 on")
+        server.hset("holds", mapping={"hall": 1, "short": 2, "long": 3})
+        server.hpexpire("holds", 1000, "short")
+        server.hpexpire("holds", 100_000, "long")
+        mark = system.open()
+        time.sleep(1.1)
+        assert server.hget("holds", "short") is None
+        assert system.read() == [], "an expiry is nobody's work"
+        assert system.rewind(mark) == {}
+        hall, short, long = server.hpttl("holds", "hall", "short", "long")
+        assert hall == -1
+        assert 0 < short <= 1000
+        assert 99_000 < long <= 100_000
+        server.hset("holds", "new", 4)
+        server.hexpire("holds", 600, "new")
+        assert [(one.before, one.after, one.expires) for one in system.read()] == [(None, '{"new": 4}', True)]
+        server.hexpire("holds", 9000, "long")
+        assert [one.key for one in system.read()] == [LIFETIME]
+        server.hpersist("holds", "long")
+        assert {one.expires for one in system.read()} == {True, False}
+        assert system.rewind(mark) == {}
+        assert sorted(server.hkeys("holds")) == [b"hall", b"long", b"short"]
+        assert 99_000 < server.hpttl("holds", "long")[0] <= 100_000
 
 
 def test_mongodb(tmp_path, mode):

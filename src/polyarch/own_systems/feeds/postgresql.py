@@ -203,7 +203,11 @@ class PostgreSql(Sql):
         chunked = f"SELECT true FROM ({_CHUNKS}) chunks WHERE $1::text::regclass IN (id, parent)"
         if await session.fetchval(chunked, table.quoted):  # TimescaleDB would copy them to every chunk
             return False
-        await session.execute(";".join(triggers.for_postgresql(table.quoted)))
+        virtual = """SELECT bool_or(to_json(a) ->> 'attgenerated' = 'v') FROM pg_attribute a
+        WHERE attrelid = $1::text::regclass"""
+        has_virtual_columns = bool(await session.fetchval(virtual, table.quoted))
+        statements = triggers.for_postgresql(table.quoted, has_virtual_columns=has_virtual_columns)
+        await session.execute(";".join(statements))
         return True
 
     async def restore(self, rows: Difference, counters: Mapping[Place, Any]) -> None:

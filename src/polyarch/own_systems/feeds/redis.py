@@ -56,6 +56,10 @@ class _Version:
     expiry: int | None
     """By the feed's clock."""
     dump: bytes = dataclasses.field(compare=False)
+    expiries: tuple[tuple[bytes, int], ...] = ()
+    """Those of a hash's fields, by the feed's clock."""
+    fields: dict[bytes, bytes] | None = dataclasses.field(default=None, compare=False)
+    """The value of a hash whose fields expire.  Its dump would lose those whose time has come since."""
 
 
 class Redis(Feed):
@@ -64,6 +68,9 @@ class Redis(Feed):
     def __init__(self, store: str, path: str, login: tuple[str, str]) -> None:
         super().__init__(store, path, login)
         self.deadlines: dict[tuple[str, str], float] = {}
+        self.field_deadlines: dict[Place, dict[Change, float]] = {}
+        """For the rows that are the expiring fields of a hash."""
+        self.knows_field_expiries = True
         self.streams: set[bytes] = set()
         """These are read each time, because an acknowledgement is not reported."""
         self.numbers: set[str] = set()
@@ -71,6 +78,8 @@ class Redis(Feed):
         self.versions: dict[Place, _Version] = {}
         self.time = self.lag = 0
         """The feed's clock at the latest look, and how far rewinds have set it behind the server's."""
+        self.looked = 0.0
+        """When the latest look began, by this process's clock."""
         self.libraries = defaultdict[str, JobRecords](JobRecords)
         """By database."""
         self.of_libraries: dict[Place, Key] = {}
@@ -90,7 +99,9 @@ class Redis(Feed):
 
     def seconds_left(self, key: Change) -> float:
         """Until a key expires; negative if it does not, or is gone."""
-        return self.deadlines.get((key.database, key.table), 0.0) - time.monotonic()
+        place = key.database, key.table
+        of_fields = max(self.field_deadlines.get(place, {}).values(), default=0.0)
+        return self.deadlines.get(place, of_fields) - time.monotonic()
 
     async def delete(self, key: Change) -> None:
         """Remove a key."""
@@ -126,6 +137,7 @@ class Redis(Feed):
 
     def _look(self) -> None:
         touched = self._touched()
+        self.looked = time.monotonic()
         keyspace, now = self._server("0").pipeline(transaction=False).info("keyspace").time().execute()
         self.time = _milliseconds(now) - self.lag
         sizes = {name[2:]: size["keys"] for name, size in keyspace.items()}
@@ -153,15 +165,20 @@ class Redis(Feed):
             if kind != b"none" and dump and value not in (None, {}) and not isinstance(value, Exception)
         }
         self.libraries[number].notice(present.values())
+        hashes = {key: one.value for key, one in present.items() if one.kind == "hash"}
+        of_fields = self._field_expiries(number, hashes)
         for at, (key, kind) in enumerate(zip(keys, kinds)):
             value, dump, left, clock = answers[4 * at : 4 * at + 4]
             place, rows, version = (number, key.decode("latin-1")), [], None
             if key not in present:
                 self.of_libraries.pop(place, None)
             else:
-                rows = self._changes(place, kind, value, expires=left >= 0)
                 expiry = _milliseconds(clock) + left - self.lag if left >= 0 else None
-                version = _Version(kind, self._digest(place, kind, value), expiry, dump)
+                expiries, digest = of_fields.get(key, ()), self._digest(place, kind, value)
+                version = _Version(kind, digest, expiry, dump, expiries, value if expiries else None)
+                rows = self._changes(place, version, value)
+            self._forget_expired_fields(place, rows)
+            self._note_field_deadlines(place, version, self.looked)
             if self.deadlines.pop(place, float("inf")) <= time.monotonic() and not rows:
                 self.copies.pop(place, None)  # its expiry is nobody's work
             if left >= 0:
@@ -171,21 +188,63 @@ class Redis(Feed):
                 self._report_lifetime(place, self.versions.get(place), version)
                 self._set_version(place, version)
 
+    def _field_expiries(
+        self, number: str, hashes: dict[bytes, dict[bytes, bytes]]
+    ) -> dict[bytes, tuple[tuple[bytes, int], ...]]:
+        """For each hash, its fields that expire.  They can from Redis 7.4 and Valkey 9 on."""
+        if not (hashes and self.knows_field_expiries):
+            return {}
+        batch = self._server(number).pipeline(transaction=False)
+        for key, fields in hashes.items():
+            batch.execute_command("HPEXPIRETIME", key, "FIELDS", len(fields), *fields)
+        found = {}
+        for (key, fields), times in zip(hashes.items(), batch.execute(raise_on_error=False)):
+            if isinstance(times, Exception):
+                self.knows_field_expiries &= "unknown command" not in str(times)
+            else:
+                found[key] = tuple(sorted((name, at - self.lag) for name, at in zip(fields, times) if at > 0))
+        return found
+
+    def _forget_expired_fields(self, place: Place, rows: Sequence[Change]) -> None:
+        """Their expiry is nobody's work."""
+        deadlines, now = self.field_deadlines.get(place, {}), time.monotonic()
+        for row in deadlines.keys() - rows if deadlines else ():
+            if deadlines[row] <= now:
+                self.copies.get(place, Counter()).pop(row, None)
+
+    def _note_field_deadlines(self, place: Place, version: _Version | None, now: float) -> None:
+        self.field_deadlines.pop(place, None)
+        if version and version.fields:
+            self.field_deadlines[place] = {
+                self._field(place, name, version.fields[name]): now + (expiry - self.time - 1) / 1000
+                for name, expiry in version.expiries
+            }
+
+    def _field(self, place: Place, name: bytes, value: bytes) -> Change:
+        """A field that expires is a row of its own."""
+        return Change(self.store, place[1], "key", "", None, as_json(_fields({name: value})), True, place[0])
+
     def _report_lifetime(self, place: Place, old: _Version | None, new: _Version | None) -> None:
         """A key that gains or loses its expiry is reported with its value instead."""
-        if not (old and new and old.expiry and new.expiry) or old.expiry <= self.time:
+        if not (old and new) or place in self.of_libraries:
             return
-        if abs(new.expiry - old.expiry) >= _RENEWAL and place not in self.of_libraries:
-            before, after = (as_json({LIFETIME: expiry / 1000}) for expiry in (old.expiry, new.expiry))
-            self.unread.append(Change(self.store, place[1], "key", LIFETIME, before, after, True, place[0]))
+        of_fields = dict(new.expiries)
+        moves = (old.expiry, new.expiry), *((expiry, of_fields.get(name)) for name, expiry in old.expiries)
+        for was, becomes in moves:
+            if was and becomes and was > self.time and abs(becomes - was) >= _RENEWAL:
+                before, after = (as_json({LIFETIME: expiry / 1000}) for expiry in (was, becomes))
+                self.unread.append(
+                    Change(self.store, place[1], "key", LIFETIME, before, after, True, place[0])
+                )
+                return
 
     def _key(self, place: Place, kind: bytes, value: Any) -> Key:
         if kind == b"stream":
             value = functools.partial(self._server(place[0]).xrange, place[1].encode("latin-1"))
         return Key(place[1], kind.decode(), value)
 
-    def _changes(self, place: Place, kind: bytes, value: Any, *, expires: bool) -> list[Change]:
-        records = self.libraries[place[0]]
+    def _changes(self, place: Place, version: _Version, value: Any) -> list[Change]:
+        records, kind, expires = self.libraries[place[0]], version.kind, version.expiry is not None
         if records.in_use and (jobs := records.jobs_in(key := self._key(place, kind, value))) is not None:
             if place not in self.of_libraries:  # it may be older than the proof that it is a library's
                 self.copies.pop(place, None)
@@ -196,7 +255,13 @@ class Redis(Feed):
                 for job in jobs
             ]
         self.of_libraries.pop(place, None)
-        return [
+        fields = []
+        if expiring := dict(version.expiries):
+            fields = [self._field(place, name, value[name]) for name in expiring]
+            value = {name: one for name, one in value.items() if name not in expiring}
+            if not value:
+                return fields
+        return fields + [
             Change(self.store, place[1], unit, name, None, as_json(data), expires, place[0])
             for unit, name, data in self._rows(place[0], place[1].encode("latin-1"), kind, value)
         ]
@@ -227,7 +292,7 @@ class Redis(Feed):
 
     async def rewind(self, position: Position) -> None:
         wanted = {place: next(counts.elements(), None) for place, counts in self.plan(position)[0].items()}
-        if self.may_instrument and (wanted or self.deadlines):
+        if self.may_instrument and (wanted or self.deadlines or self.field_deadlines):
             await asyncio.to_thread(self._restore, wanted, position.time)
         self.history.branch_from(position.state)
 
@@ -235,7 +300,9 @@ class Redis(Feed):
         """Each database is written and read back in one transaction, before a waiting worker can act."""
         now = time.monotonic()
         self.time, self.lag = then, _milliseconds(self._server("0").time()) - then
-        expiring = {place: self.versions.get(place) for place in self.deadlines} | wanted
+        expiring = {
+            place: self.versions.get(place) for place in self.deadlines | self.field_deadlines
+        } | wanted
         for number in sorted({number for number, _ in expiring}):
             batch, read_at = self._server(number).pipeline(), {}
             for place, version in (one for one in expiring.items() if one[0][0] == number):
@@ -243,11 +310,14 @@ class Redis(Feed):
                 self.deadlines.pop(place, None)
                 if place in wanted:
                     if version:
-                        batch.restore(key, 0, version.dump, replace=True)
+                        _ask_to_restore(batch, key, version)
                         _ask_value(batch, key, version.kind)
                     else:
                         batch.delete(key)
                     read_at[place] = len(batch) - 1
+                for name, expiry in version.expiries if version else ():
+                    batch.execute_command("HPEXPIREAT", key, expiry + self.lag, "FIELDS", 1, name)
+                self._note_field_deadlines(place, version, now)
                 if version and version.expiry is not None:
                     batch.pexpireat(key, version.expiry + self.lag)
                     self.deadlines[place] = now + (version.expiry - then - 1) / 1000
@@ -260,8 +330,7 @@ class Redis(Feed):
         self.copies.pop(place, None)
         self.of_libraries.pop(place, None)
         if version:
-            rows = self._changes(place, version.kind, value, expires=version.expiry is not None)
-            self.copies[place] = Counter(rows)
+            self.copies[place] = Counter(self._changes(place, version, value))
             is_read_whole = version.kind in _COMMANDS and version.kind != b"stream"
             if is_read_whole and self._digest(place, version.kind, value) != version.digest:
                 raise Conflict
@@ -296,13 +365,20 @@ def _ask_value(batch: Any, key: bytes, kind: bytes) -> None:
     batch.execute_command(command, key, *arguments)
 
 
+def _ask_to_restore(batch: Any, key: bytes, version: _Version) -> None:
+    if version.fields:
+        batch.delete(key).hset(key, mapping=version.fields)
+    else:
+        batch.restore(key, 0, version.dump, replace=True)
+
+
 def _milliseconds(clock: tuple[int, int]) -> int:
     return clock[0] * 1000 + clock[1] // 1000
 
 
 def _is_same(old: _Version | None, new: _Version | None) -> bool:
     if old and new and old.expiry is not None and new.expiry is not None:
-        return (old.kind, old.digest) == (new.kind, new.digest) and abs(old.expiry - new.expiry) <= _JITTER
+        return dataclasses.replace(old, expiry=new.expiry) == new and abs(old.expiry - new.expiry) <= _JITTER
     return old == new
 
 

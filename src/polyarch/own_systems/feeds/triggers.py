@@ -22,16 +22,27 @@ def number_of(table: str) -> int:
     return zlib.crc32(table.encode())
 
 
-def for_postgresql(table: str) -> list[str]:
+_WITH_VIRTUAL_COLUMNS = """SELECT format('SELECT ARRAY[(r.*)::text, row_to_json(r.*)::text]
+    FROM (SELECT %s FROM (SELECT ($1).*, $2 AS tableoid) t) r', string_agg(CASE WHEN attgenerated = 'v'
+        THEN format('(%s)::%s AS %I', pg_get_expr(adbin, adrelid), format_type(atttypid, atttypmod), attname)
+        ELSE quote_ident(attname) END, ', ' ORDER BY attnum))
+FROM pg_attribute LEFT JOIN pg_attrdef ON (adrelid, adnum) = (attrelid, attnum)
+WHERE attrelid = TG_RELID AND attnum > 0 AND NOT attisdropped"""
+"""Makes the query that completes a row, because a trigger sees null in virtual columns.  It runs in the
+trigger, so a later change of the table cannot break the application's writes."""
+
+
+def for_postgresql(table: str, *, has_virtual_columns: bool = False) -> list[str]:
     """``table`` is quoted.  A subscriber to all tables would fail, because it lacks the log.  An entry
     without any row stands for a ``TRUNCATE`` of too many rows."""
     settings = " ".join(f"SET {name} = '{value}'" for name, value in FORMATS.items())
+    arguments = f"{number_of(table)}, 'virtual'" if has_virtual_columns else number_of(table)
     return [
         "SELECT 1 / (count(*) = 0)::int FROM pg_publication WHERE puballtables",
         "CREATE SCHEMA IF NOT EXISTS polyarch",
         f"CREATE TABLE IF NOT EXISTS polyarch.{LOG} (source bigint, old_row text[], new_row text[])",
         f"""CREATE OR REPLACE FUNCTION polyarch.log() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER
-        {settings} AS $$ DECLARE old_row text[]; new_row text[]; is_large bool; BEGIN
+        {settings} AS $$ DECLARE old_row text[]; new_row text[]; is_large bool; whole text; BEGIN
         IF current_setting('{REWINDING}', true) = 'on' THEN RETURN NULL; END IF;
         IF TG_OP = 'TRUNCATE' THEN
             EXECUTE format('SELECT true FROM ONLY %s LIMIT 1 OFFSET {MOST_ROWS}', TG_RELID::regclass)
@@ -44,12 +55,17 @@ def for_postgresql(table: str) -> list[str]:
         END IF;
         IF TG_OP IN ('UPDATE', 'DELETE') THEN old_row = ARRAY[OLD::text, row_to_json(OLD)::text]; END IF;
         IF TG_OP IN ('UPDATE', 'INSERT') THEN new_row = ARRAY[NEW::text, row_to_json(NEW)::text]; END IF;
+        IF TG_NARGS > 1 THEN BEGIN
+            whole = ({_WITH_VIRTUAL_COLUMNS});
+            IF old_row IS NOT NULL THEN EXECUTE whole INTO old_row USING OLD, TG_RELID; END IF;
+            IF new_row IS NOT NULL THEN EXECUTE whole INTO new_row USING NEW, TG_RELID; END IF;
+        EXCEPTION WHEN data_exception THEN NULL; END; END IF;
         INSERT INTO polyarch.{LOG} VALUES (TG_ARGV[0]::bigint, old_row, new_row); RETURN NULL; END $$""",
         f"DROP TRIGGER IF EXISTS {LOG} ON {table}",
         f"DROP TRIGGER IF EXISTS {LOG}_truncate ON {table}",
         f"DELETE FROM polyarch.{LOG} WHERE source = {number_of(table)}",
         f"""CREATE TRIGGER {LOG} AFTER INSERT OR UPDATE OR DELETE ON {table}
-        FOR EACH ROW EXECUTE PROCEDURE polyarch.log({number_of(table)})""",
+        FOR EACH ROW EXECUTE PROCEDURE polyarch.log({arguments})""",
         f"""CREATE TRIGGER {LOG}_truncate BEFORE TRUNCATE ON {table}
         EXECUTE PROCEDURE polyarch.log({number_of(table)})""",
         f"ALTER TABLE {table} ENABLE ALWAYS TRIGGER {LOG}, ENABLE ALWAYS TRIGGER {LOG}_truncate",
