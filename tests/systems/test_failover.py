@@ -64,6 +64,8 @@ def test_a_write_that_the_old_primary_still_confirms_is_counted(project, image):
     found = pa.break_(project, on="local", as_="failover")
     assert [finding.cause for finding in found.findings] == [STAYS], found.text()
     assert "1 confirmed write went there" in found.findings[0].evidence
+    assert ("The account root may write" in found.findings[0].evidence) == (image == "mariadb")
+    assert "Discard" not in found.findings[0].advice, "the application never saw an error"
 
 
 @pytest.mark.further

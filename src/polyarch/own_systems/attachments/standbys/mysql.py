@@ -36,6 +36,9 @@ exec "$server" "$@" --read-only --transaction-read-only --init-slave='SET SESSIO
 """
 """The dump has the accounts, and the position in the log.  ``--read-only`` alone would let root write."""
 _WRITABLE = "SET SESSION TRANSACTION READ WRITE"
+_EXEMPT = """SELECT DISTINCT user FROM information_schema.processlist
+JOIN information_schema.user_privileges ON LOCATE(CONCAT(QUOTE(user), '@'), grantee) = 1
+WHERE privilege_type IN ('SUPER', 'READ_ONLY ADMIN') ORDER BY 1"""
 _COPIED = (
     "character_set_server", "collation_server", "enforce_gtid_consistency", "gtid_mode",
     "lower_case_table_names", "max_allowed_packet", "max_connections", "sql_mode", "transaction_isolation",
@@ -164,4 +167,11 @@ class MySqlStandby(Standby):
         return commits
 
     async def allow_writes_on_the_primary(self, is_allowed: bool) -> None:
-        await self.primary.fetch(f"SET GLOBAL read_only = {int(not is_allowed)}")
+        """MySQL can stop every account.  MariaDB's setting spares those with the right privilege."""
+        can_stop_all = await self.primary.fetch("SHOW GLOBAL VARIABLES LIKE 'super_read_only'")
+        name = "super_read_only" if can_stop_all and not is_allowed else "read_only"
+        await self.primary.fetch(f"SET GLOBAL {name} = {int(not is_allowed)}")
+
+    async def exempt_accounts(self) -> list[str]:
+        names = [name for (name,) in await self.primary.fetch(_EXEMPT) if name != ACCOUNT]
+        return [name for name in names if name != self.primary.login[0]] or names  # Polyarch is connected too

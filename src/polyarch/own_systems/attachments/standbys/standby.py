@@ -74,6 +74,10 @@ class Standby:
         """Use the product's own setting, which affects open sessions too, and which some can override."""
         raise NotImplementedError
 
+    async def exempt_accounts(self) -> list[str]:
+        """The accounts that are connected to the primary, and whose privileges ignore that setting."""
+        return []
+
     @contextlib.asynccontextmanager
     async def attached(self) -> AsyncIterator[Standby]:
         """It has caught up at the beginning.  At the end it is removed, or follows again."""

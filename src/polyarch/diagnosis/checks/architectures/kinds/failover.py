@@ -59,6 +59,8 @@ class _Trial(NamedTuple):
     """The committed transactions that the new primary lacks."""
     keeps_connections: bool
     needs_a_restart: bool
+    exempt: Sequence[str]
+    """If writes were lost, the accounts that may write to a read-only server."""
 
 
 def experiments(known: Unchanged) -> Steps[str]:
@@ -143,12 +145,15 @@ def _fail_over(known: Unchanged, fault: Fault, unsteady: Collection[Shown]) -> S
     yield Operate(pair.catch_up)
     endured = yield from _endure(known, writes, partial(fault, pair), unsteady)
     lost = yield from Operate(pair.lost)
+    exempt = (yield from Operate(pair.standby.exempt_accounts)) if lost and fault is Pair.switch_over else []
     keeps_connections, needs_a_restart = pair.connections > 0, False
     if failing := endured.failing:
         usual = [sample.page for sample in known.samples(failing.step)]
         needs_a_restart = yield from WorksAfterRestart(failing, usual)
     yield Detach()
-    return _Trial(pair, (writes or known.steps)[-1], endured, lost, keeps_connections, needs_a_restart)
+    return _Trial(
+        pair, (writes or known.steps)[-1], endured, lost, keeps_connections, needs_a_restart, exempt
+    )
 
 
 def _after_a_crash(known: Unchanged, unsteady: set[Shown]) -> Steps[_Trial]:
@@ -186,8 +191,10 @@ def _after_a_switchover(known: Unchanged, unsteady: set[Shown]) -> Steps[None]:
     again = yield from _fail_over(known, Pair.switch_over, unsteady)
     failing = again.endured.failing
     evidence = "After a switchover, the old primary is read-only, but keeps its connections. "
+    advice = ""
     if first.lost and again.lost:
-        evidence += f"The application overrode that, and {counted(again.lost, 'confirmed write')} went there."
+        cause, advice = _why_it_wrote(again.exempt)
+        evidence += f"{cause}, and {counted(again.lost, 'confirmed write')} went there."
     elif failing and first.needs_a_restart and again.needs_a_restart:
         evidence += f"{PATIENCE:.0f} s later, {_clause(failing)}. After a restart, it works."
     elif failing or first.endured.failing:
@@ -198,9 +205,23 @@ def _after_a_switchover(known: Unchanged, unsteady: set[Shown]) -> Steps[None]:
         return
     is_usual = again.pair.product != POSTGRESQL
     step = failing.step if failing else again.write
-    yield Report(_finding("stays-with-the-old-primary", step, evidence, "error" if is_usual else "warning"))
+    found = _finding("stays-with-the-old-primary", step, evidence, "error" if is_usual else "warning")
+    yield Report(replace(found, advice=advice or found.advice))
     if not is_usual:
         yield Require("all connections to the old primary get closed")
+
+
+def _why_it_wrote(exempt: Sequence[str]) -> tuple[str, str]:
+    """The cause of a write to a read-only server, and the advice.  The application saw no error."""
+    if exempt:
+        return (
+            f"The account {' or '.join(exempt)} may write there all the same",
+            "Log in with an account that has neither the SUPER nor the READ_ONLY ADMIN privilege.",
+        )
+    return (
+        "The application overrode that",
+        "Do not turn off the server's read-only setting in a session, or limit the lifetime of connections.",
+    )
 
 
 # -- an instance ------------------------------------------------------------------------------------------
