@@ -15,6 +15,7 @@ from polyarch.cli.main import app
 from polyarch.experiment.results import outputs
 from polyarch.experiment.results.files import is_ours, write_file
 from polyarch.own_systems.logs import log_folder
+from polyarch.report.deploy.folder import write_export
 
 STORED = Path(__file__).parents[1] / "releases" / "stored"
 MARKER = '{"mine": "keep this"}\n'
@@ -174,6 +175,15 @@ def test_the_files_of_earlier_releases_are_recognised(pattern, output):
     assert files
     for file in files:
         assert [one for one in formats if is_ours(file, one)] == [output], file
+
+
+def test_an_export_of_an_earlier_release_is_replaced(tmp_path):
+    manifests = "apiVersion: v1\ncommand:\n- python\n- -m\n- polyarch.runtimes.local.deployed\n"
+    (tmp_path / "kubernetes.yaml").write_text(manifests)
+    (tmp_path / "secret.yaml").write_text("apiVersion: v1\nkind: Secret\nmetadata:\n  name: raft-token\n")
+    for text in "first", "second":
+        write_export(tmp_path, {"kubernetes.yaml": text, "secret.yaml": text}, private="secret.yaml")
+        assert [file.read_text() for file in tmp_path.iterdir()] == [outputs.EXPORT_MARK + text] * 2
 
 
 def test_a_passing_check_removes_the_page_of_an_earlier_failure(polyarch):

@@ -115,17 +115,22 @@ EXPORT_MARK = "# Written by polyarch export.\n"
 _is_marked_export = _beginning(re.escape(EXPORT_MARK))
 _is_earlier_export = _beginning(
     r"(name|services|apiVersion): ?.*- polyarch\.runtimes\.local\.deployed\n"
+    r"|apiVersion: \S+\nkind: \w+\nmetadata:\n  name: \S+\n  labels:\n    app\.kubernetes\.io/name: \S+\n"
+    r"    app\.kubernetes\.io/component: .*\n      containers:\n      - name: \S+\n        image: "
+    r".*\n      automountServiceAccountToken: false\n      enableServiceLinks: false\n"
     r"|POLYARCH_TOKEN=\S+\nPOSTGRES_PASSWORD=\S+\n\Z"
     r"|services:\n(  \S+:\n    deploy:\n      replicas: \d+\n      resources:\n        reservations:\n"
     r"          cpus: \S+\n          memory: \S+\n)+\Z"
 )
+"""Releases before 0.7.0 left these files without a mark."""
+_is_a_secret = _beginning(r"apiVersion: v1\nkind: Secret\nmetadata:\n  name: ")
 
 
 def _is_exported(file: Path) -> bool:
     if _is_marked_export(file) or _is_earlier_export(file):
         return True
     manifests = file.with_name("kubernetes.yaml")
-    return file.name == "secret.yaml" and _is_earlier_export(manifests)
+    return file.name == "secret.yaml" and _is_a_secret(file) and _is_earlier_export(manifests)
 
 
 def _is_in_an_exported_image(file: Path) -> bool:

@@ -19,7 +19,8 @@ def write_export(folder: Path, files: Mapping[str, str | bytes], private: str = 
     """Write the files, unless one would replace a file of the user's.  Those outside the image are texts in
     which ``#`` begins a comment.  ``private``: the name of the file with secrets."""
     check_export(folder, files)
-    for name, content in files.items():
+    # An earlier release's secrets are recognised by the manifests beside them, so they are replaced first.
+    for name, content in sorted(files.items(), key=lambda file: file[0] != private):
         if isinstance(content, str) and _format(name) is outputs.EXPORT:
             content = outputs.EXPORT_MARK + content.removeprefix(outputs.EXPORT_MARK)
         write_file(folder / name, content, _format(name), private=name == private)
