@@ -15,6 +15,25 @@ pytestmark = pytest.mark.browser
 TEXT = (
     "application: </textarea><img src=x>\nrate: 1  # mine\nrequests: {get: {size: 0B, steps: [web 10ms]}}\n"
 )
+CHANGE_AND_DOWNLOAD = """() => {
+  const rate = document.getElementById("rate");
+  rate.value = "400";
+  rate.dispatchEvent(new Event("input"));
+  document.getElementById("yaml").click();
+}"""
+BROKEN_WORDS = """() => {
+  const texts = document.createTreeWalker(document.getElementById("result"), NodeFilter.SHOW_TEXT);
+  const broken = [];
+  while (texts.nextNode()) {
+    for (const word of texts.currentNode.data.matchAll(/\\w+/g)) {
+      const range = new Range();
+      range.setStart(texts.currentNode, word.index);
+      range.setEnd(texts.currentNode, word.index + word[0].length);
+      if (range.getClientRects().length > 1) broken.push(word[0]);
+    }
+  }
+  return broken;
+}"""
 
 
 def test_the_answer_follows_the_controls_and_the_editor(browser, tmp_path):
@@ -52,6 +71,26 @@ def test_the_answer_follows_the_controls_and_the_editor(browser, tmp_path):
                 with page.expect_download() as download:
                     page.click(button)
                 assert part in download.value.path().read_text()
+
+            with page.expect_download() as download:  # before the page has asked for the new answer
+                page.evaluate(CHANGE_AND_DOWNLOAD)
+            assert "rate: 400  # mine" in download.value.path().read_text()
+            page.set_viewport_size({"width": 390, "height": 800})
+            assert page.evaluate(BROKEN_WORDS) == []
+
+            text = page.input_value("#text")
+            page.fill("#text", text.replace("requests:", "request:"))
+            page.get_by_text("unknown key 'request'").wait_for()
+            page.fill("#rate", "500")
+            page.reload()
+            page.get_by_text("unknown key 'request'").wait_for()
+            assert [page.input_value(one) for one in ("#rate", "#zones", "#survive")] == ["500", "3", "any"]
+            assert "Choose replicated" in page.inner_text("#result")
+            with page.expect_download() as download:
+                page.click("#yaml")
+            assert "rate: 500" in download.value.path().read_text()
+            page.fill("#text", text)
+            page.locator("#lines div", has_text="rate: 500").wait_for()
 
             page.fill("#text", TEXT.replace("rate: 1", "rate: <img src=x>"))
             page.get_by_text("Line 2: rate takes").wait_for()

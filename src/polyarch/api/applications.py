@@ -9,6 +9,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from polyarch.api.background import Progress
+from polyarch.choosing.applications.autoscalers import autoscalers, scaling_option
 from polyarch.choosing.applications.generated import OTHER_PROFILE, Deployed
 from polyarch.choosing.applications.layout import Layout, slug
 from polyarch.choosing.applications.model.model import Model
@@ -60,6 +61,7 @@ def needs_of(
     texts = [expect] if isinstance(expect, str) else expect
     application = overridden(job.kind.application, conditions.rate, texts, machine)
     survive = application.survive if survive is None else survive
+    application = replace(application, survive=survive)
     if application.rate * (conditions.duration or 0.0) > MOST_OPERATIONS:
         raise BadUse(f"a load has at most {MOST_OPERATIONS:,} requests; give a lower --duration")
     options = conditions.session("sim", job.kind)
@@ -75,6 +77,8 @@ def needs_of(
         fixed = {name: one.kind.parameters[name].parse(v) for name, v in {**own, **one.settings}.items()}
         for name in fixed.keys() & {"cores", "failover", "planned_rate"}:
             raise BadUse(f"{name} is the same for all architectures: use --{name.removeprefix('planned_')}")
+        if "scaling" in fixed:
+            raise BadUse("--scaling applies to an export; --autoscale 0 keeps all servers running")
         candidates.append((one.kind.name, fixed))
     stores, *others = {fixed.pop("objects", "") for _, fixed in candidates}
     if others:
@@ -170,4 +174,11 @@ def _commands(job: Chosen[Any], needs: Needs, winner: Found) -> tuple[str, ...]:
         "latency": conditions.latency, "disk-sync": conditions.disk_sync, "profile": conditions.profile,
     }  # fmt: skip
     run = line("run", winner.failover, load)
-    return (run,) if best.architecture == "functions" else (run, line("export", used.machine.failover, {}))
+    if best.architecture == "functions":
+        return (run,)
+    # The export does not get the options on which the autoscalers depend.
+    scaling, usual = (
+        scaling_option(autoscalers(model, winner.layout))
+        for model in (needs.model, Model(replace(written, rate=used.rate)))
+    )
+    return run, line("export", used.machine.failover, {"scaling": None if scaling == usual else scaling})

@@ -18,17 +18,18 @@ DOWN = 2 / (8766 + 2)  # four repairs of half an hour in a year
 @pytest.mark.slow
 def test_tickets_need_twelve_cores_of_servers_in_three_zones():
     """The modules and their overheads keep 5.5 cores busy.  Below 90 %, that takes 8 cores in the two zones
-    that are left, and so 12 in all.  Switches, databases and the monitor add five machines of 2 cores."""
+    that are left, and so 12 in all.  Switches, databases and the monitor add five machines of 2 cores.
+    At night, one small server in each zone suffices."""
     best = pa.choose(EXAMPLES / "tickets.yaml", "tiers,replicated", duration=1, workers=1).best
     server, cores = best.roles["server"], 1500 * (0.0033 + default_costs().request + default_costs().query)
     cores += 75 * 2 * default_costs().query  # each payment enters the outbox, and leaves it
     assert {kill.lost for kill in best.kills.values()} == {0}
-    assert server.machines * server.cores == 12
+    assert (server.autoscaler.least, server.machines, server.cores) == (3, 6, 2)
     assert best.utilisation["server"]["cores"] == pytest.approx(cores / 12, abs=0.001)
     assert server.busy_after_loss == pytest.approx(cores / 8, abs=0.001)
     assert best.cost_parts == pytest.approx(
         {
-            "machines": 22 * 17.5,
+            "machines": pytest.approx((10 + 2 * server.autoscaler.mean) * 17.5, rel=0.001),
             "functions": 0,
             "storage": 2 * 401 * 0.08,
             "traffic": 200 * MONTH * 6.6e-6 * 0.09,

@@ -60,6 +60,15 @@ def test_only_a_long_enough_simulation_confirms(described, rate, seconds, state)
     assert "also enough" in view.html
 
 
+def test_a_figure_that_the_simulation_changes_says_so(described):
+    expected = choice_of(described(*SMALL))
+    corrected = replace(expected, best=replace(expected.best, cost=123.0))
+    assert "Before the simulation" not in view_of(expected, expected).html
+    assert f"123 USD<small>Before the simulation: at least {expected.best.cost:g} USD" in (
+        view_of(corrected, expected).html
+    )
+
+
 def test_each_standby_is_drawn_in_the_zone_after_its_primary(described):
     choice = choice_of(described(*SMALL, "zones: 3"), shards=3)
     assert re.findall(r">for zone (\d)<", svg_file(choice.best, choice)) == ["3", "1", "2"]
@@ -96,7 +105,7 @@ def test_edge_servers_that_lose_only_by_their_price_are_priced(described):
     choice = pa.choose(described("rate: 100", requests), "one_server", workers=1, duration=1)
     fees = choice.outlook.with_edge.cost - choice.best.cost
     assert fees == pytest.approx(263 * 0.75, rel=0.01)  # for 263 million requests a month
-    assert "With a CDN, it costs" in remarks_of(choice)
+    assert "With a CDN, it costs" in " ".join(essentials(choice, choice.best)[0])
 
 
 @pytest.mark.parametrize(("average", "is_named"), [("", True), ("average: 90", False)])

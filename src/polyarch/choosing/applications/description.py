@@ -260,6 +260,10 @@ class Machine(Record, frozen=True):
     """The time of one such read; an assumption for an SSD on the network."""
     max_connections: int = 0
     """That a database of any size accepts; with 0 they follow from its memory."""
+    boot: float = 180.0
+    """The time until a new server takes requests; an assumption for a virtual machine."""
+    autoscale: int = 1
+    """With 0, the servers of the peak are paid for all month."""
 
     @property
     def sizes(self) -> list[int]:
@@ -332,6 +336,20 @@ class Provider(Record, frozen=True):
     """Of an instance.  With this much, Lambda gives it the whole core that the steps' times assume."""
 
 
+class Growth(Record, frozen=True):
+    """``load`` and ``data`` grow exponentially: each is the logarithm of its factor in a second."""
+
+    load: float = 0.0
+    data: float = 0.0
+    added: float = 0.0
+    """The bytes that all data together gains in a second."""
+
+    @property
+    def is_stated(self) -> bool:
+        """Whether anything grows."""
+        return bool(self.load or self.data or self.added)
+
+
 class Application(Record, frozen=True, kw_only=True):
     """The content of a description."""
 
@@ -365,6 +383,9 @@ class Application(Record, frozen=True, kw_only=True):
     currency: str = "USD"
     survive: bool = False
     """Whether the targets must hold after the loss of any one machine."""
+    ramp: float | None = None
+    """How long the load takes to rise to ``rate``, if that is stated."""
+    growth: Growth = Growth()
 
     @property
     def stored(self) -> float:

@@ -14,6 +14,7 @@ from typing import Any, ClassVar
 import msgspec
 from msgspec.structs import replace
 
+from polyarch.choosing.applications.autoscalers import autoscalers, read_scaling
 from polyarch.choosing.applications.building import Builder
 from polyarch.choosing.applications.description import Application
 from polyarch.choosing.applications.layout import DATABASE, MONITOR, STYLES, Layout, Tier
@@ -38,6 +39,7 @@ from polyarch.core import (
     parameter,
     settle,
 )
+from polyarch.experiment.results.choice import Autoscaler
 from polyarch.jobs.workload.popularity import Popularity
 from polyarch.runtimes.sim.costs import WorkCosts
 
@@ -93,6 +95,11 @@ class Deployed(Architecture):
     def arithmetic(self) -> Model:
         """The model by which it was sized."""
         return self._model
+
+    @property
+    def autoscalers(self) -> dict[str, Autoscaler]:
+        """By role.  A run keeps all machines, so only an export has them."""
+        return autoscalers(self._model, self.layout)
 
     @property
     def takeover(self) -> float:
@@ -157,6 +164,9 @@ class Candidate(Deployed):
     pooler: int = parameter(0, "1 runs a connection pooler beside the database", least=0, most=1)
     outbox: int = parameter(0, "1 records later steps in the database before the answer", least=0, most=1)
     objects: str = parameter("", "the data that moves to an object store: videos+photos, or none")
+    scaling: str = parameter(
+        "", "for an export, the fewest servers and their target in %: server=3@40, or none"
+    )
     planned_rate: float = parameter(
         1.0, "the rate for which sizes and hit ratios are computed", least=1e-5, most=1e7, unit="/s"
     )
@@ -165,11 +175,16 @@ class Candidate(Deployed):
         Architecture.__init__(self, **values)
         if not description:
             description, style = self.generated_from[1].values()
-        given = tuple((name, getattr(self, name)) for name in values)
+        given = tuple((name, getattr(self, name)) for name in values if name != "scaling")
         model, layout, parameters = _planned(description, style, given)
         vars(self).update(parameters)
         super().__init__(model, layout, model.application.rate)
         self._given, self._description = values, description
+        self._stated = read_scaling(self.scaling, layout) if self.scaling else None
+
+    @property
+    def autoscalers(self) -> dict[str, Autoscaler]:
+        return super().autoscalers if self._stated is None else self._stated
 
     def with_costs(self, costs: WorkCosts) -> Candidate:
         """The same candidate, sized for these costs."""
@@ -236,6 +251,8 @@ def _job(description: str) -> type[DescribedJob]:
         if variable or style != "tiers":  # otherwise it is the same as one server
             kind = subclass(Candidate, {"style": style}, name=style, jobs=(job,), __doc__=summary)
             names = [*variable, "regions", "sizes", "cores", "role_cores", "failover", "planned_rate"]
+            if "servers" in variable and application.load_factor < 1:
+                names.append("scaling")
             if files(application):
                 names.append("objects")
             kind.parameters = {name: Candidate.parameters[name] for name in names}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Mapping
 from typing import NamedTuple
@@ -51,6 +52,22 @@ class Quantity(NamedTuple):
             return f"{value:g}"
         texts = (f"{value / size:.6g}{unit}" for unit, size in self.units.items() if value / size >= 1)
         return min(texts, key=lambda text: sum(map(str.isdigit, text)), default=f"{value:g}")
+
+
+def growth_of(name: str, given: object, *, of_data: bool = False) -> tuple[float, float]:
+    """For ``10%/month`` or ``2x/year``, the logarithm of the factor in a second; for ``50GB/month``, the
+    bytes in a second.  The other one is 0."""
+    amount, period = (*re.split(r"(?i) ?/ ?| (?:a|per|each|every) ", str(given).strip(), maxsplit=1), "")[:2]
+    found = read_quantity(f"1{period}", _PERIODS)
+    if found and (seconds := _PERIODS.get(found[1], 0.0) * found[0]) >= 86_400:
+        if factor := re.fullmatch(r"(?i)\+?(\d{1,6}(?:\.\d+)?) ?(%|[x\u00d7])", amount):
+            times = 1 + float(factor[1]) / 100 if factor[2] == "%" else float(factor[1])
+            if times >= 1:
+                return math.log(times) / seconds, 0.0
+        elif of_data and (size := read_quantity(amount, BYTES)) and size[1] in BYTES:
+            return 0.0, SIZE.parse(name, amount) / seconds
+    examples = "10%/month, 2x/year or 50GB/month" if of_data else "10%/month or 2x/year"
+    raise ValueError(f"{name} takes an increase such as {examples}, not {quoted(given)}")
 
 
 def currency_of(given: object) -> str:
@@ -110,6 +127,8 @@ FIELDS = {
     "iops": Quantity("disk reads per second, such as 16000", {"": 1.0, "/s": 1.0}, 1, 1e9, thousands=True),
     "seek": Quantity("a time of up to 100ms with its unit, such as 0.5ms", _SECONDS, 0, 0.1),
     "max_connections": _SLOTS,
+    "boot": Quantity("a time of up to 1h with its unit, such as 90s", _SECONDS, 0, 3600),
+    "autoscale": Quantity("0 or 1", _PLAIN, 0, 1, whole=True),
     "limit": PERIOD,
     "gateway_timeout": PERIOD,
     "payload": SIZE._replace(least=1),

@@ -18,6 +18,7 @@ from polyarch.choosing.applications.description import (
     Application,
     Connections,
     Data,
+    Growth,
     Machine,
     Module,
     Overheads,
@@ -45,6 +46,7 @@ from polyarch.choosing.applications.quantities import (
     ZONES,
     Quantity,
     currency_of,
+    growth_of,
     quoted,
 )
 from polyarch.choosing.applications.targets import COST, target_of
@@ -59,7 +61,7 @@ MOST = 50
 """The limit for kinds of request, for modules, and for the steps of one request."""
 _KEYS = (
     "application", "rate", "requests", "users", "regions", "data", "machine", "overheads", "functions",
-    "expect", "average", "zones", "modules", "prices", "peak", "connections", "survive",
+    "expect", "average", "zones", "modules", "prices", "peak", "connections", "survive", "ramp", "growth",
 )  # fmt: skip
 MOST_REGIONS = 10
 MACHINE_KEYS = tuple(name for name in Machine.__struct_fields__ if name in FIELDS)
@@ -114,6 +116,8 @@ def read(path: Path) -> Application:
         peak=_value(top, "peak", PERIOD) if "peak" in top else None,
         connections=_connections(top, defaults),
         survive=_survives(top),
+        ramp=_value(top, "ramp", TIME) if "ramp" in top else None,
+        growth=_growth(top, data),
     )
     application = _with_receivers(application, top.map("requests"))
     prices = [top.map("machine").get("price"), *top.map("prices").values()]
@@ -159,6 +163,24 @@ def _survives(top: Map) -> bool:
     return given == "any"
 
 
+def _growth(top: Map, data: Mapping[str, Data]) -> Growth:
+    """A single value applies to the load and to the data."""
+    if "growth" not in top:
+        return Growth()
+    if not isinstance(given := top["growth"], Map):
+        with _at(top.at("growth")):
+            both, _ = growth_of("growth", given)
+        return Growth(both, both)
+    _check_keys(given, ("load", "data"))
+    with _at(given.at("load")):
+        load, _ = growth_of("load", given.get("load", "0%/year"))
+    with _at(given.at("data")):
+        relative, added = growth_of("data", given.get("data", "0%/year"), of_data=True)
+        if (relative or added) and not any(one.size for one in data.values()):
+            raise ValueError("the growth of data requires its size, such as data: {orders: {size: 40GB}}")
+    return Growth(load, relative, added)
+
+
 def _connections(top: Map, defaults: dict[str, str]) -> Connections:
     if isinstance(top.get("connections"), Map):
         return _section(top, "connections", Connections(), defaults)
@@ -179,6 +201,11 @@ def _complete_defaults(application: Application) -> None:
     defaults["balancing"] = "least connections"
     if application.zones == 1:
         defaults["zones"] = "1"
+    if application.load_factor == 1:
+        defaults.pop("machine.boot", None)
+        defaults.pop("machine.autoscale", None)
+    elif application.ramp is None:
+        defaults["ramp"] = "as long as the peak" if application.peak else "as slow as the average allows"
     if not any(kind.does("push") for kind in application.requests):
         defaults.pop("overheads.push", None)
     sends, provider = any(kind.sent for kind in application.requests), application.functions

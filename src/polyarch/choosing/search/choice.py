@@ -11,11 +11,14 @@ from typing import Any
 from msgspec.structs import replace
 
 from polyarch.choosing.applications.description import LONG, YEAR, usual_time
+from polyarch.choosing.applications.model.model import MARGIN
 from polyarch.choosing.applications.model.planner import EFFORT
-from polyarch.choosing.applications.model.simplicity import MARGIN, margin_of
+from polyarch.choosing.applications.model.scaling import REACTION, day_of
+from polyarch.choosing.applications.model.simplicity import margin_of
 from polyarch.choosing.applications.spelling import mistyped_data
 from polyarch.choosing.applications.targets import is_availability, target_of
 from polyarch.choosing.search import outlook
+from polyarch.choosing.search.days import Scaled
 from polyarch.choosing.search.search import Found, Needs, Search, survivor, with_kills
 from polyarch.experiment.results.choice import Choice, Outlook, Sized
 from polyarch.experiment.results.environment import environment
@@ -42,7 +45,9 @@ def search_all(
     choice = replace(_record(needs, rows), interrupted=interrupted)
     try:
         if not interrupted:
-            rows[0] = with_kills(needs, rows[0])
+            rows[0] = _with_its_day(needs, with_kills(needs, rows[0]))
+            if (day := rows[0].sized.day) and (day.failed or day.missed):
+                return _without_autoscaling(needs, tell, alternatives=alternatives)
             choice = _record(needs, rows)
         if needs.is_late and (not choice.best or choice.best.computed):
             choice = replace(choice, unmeasured=("the simulation that confirms the formulas",))
@@ -51,6 +56,27 @@ def search_all(
     except KeyboardInterrupt:
         choice = replace(choice, interrupted=True)
     return choice, rows
+
+
+def _with_its_day(needs: Needs, winner: Found) -> Found:
+    if winner.sized.limit or not winner.sized.follows_the_load:
+        return winner
+    scaled = Scaled(needs.model.changed(survive=needs.survive), winner.layout, needs.conditions)
+    simulates = scaled.can_be_simulated and not needs.is_large
+    day, spike = scaled.day() if simulates else None, scaled.spike(simulates=simulates)
+    return winner._replace(sized=replace(winner.sized, day=day, spike=spike))
+
+
+def _without_autoscaling(
+    needs: Needs, tell: Callable[[str, float, float], None], *, alternatives: bool
+) -> tuple[Choice, list[Found]]:
+    application = needs.model.application
+    fixed = replace(application, machine=replace(application.machine, autoscale=0))
+    choice, rows = search_all(needs.about(fixed), tell, alternatives=alternatives)
+    remark = (
+        "All servers are paid for all month, because an autoscaler missed the targets in a simulated day."
+    )
+    return replace(choice, remarks=(*choice.remarks, remark)), rows
 
 
 def estimate(needs: Needs) -> Choice:
@@ -65,7 +91,8 @@ def estimate(needs: Needs) -> Choice:
             rows.append(found)
             if found.layout.shards == 1:
                 least = min(least, _ceiling(found.sized))
-    return _record(needs, _ranked(rows or [search.result() for search in searches]))
+    winner, *others = _ranked(rows or [search.result() for search in searches])
+    return _record(needs, [_with_its_day(needs, winner), *others])
 
 
 def _ceiling(sized: Sized) -> float:
@@ -98,6 +125,7 @@ def _record(needs: Needs, rows: list[Found]) -> Choice:
     }
     kinds, monthly = application.requests, application.rate * application.load_factor * YEAR / 12
     puts = sum(kind.share * times for kind in kinds for step, times in kind.runs if step.action == "put")
+    may_scale = application.load_factor < 1 and application.machine.autoscale
     return Choice(
         job=application.name,
         rate_per_s=application.rate,
@@ -127,6 +155,9 @@ def _record(needs: Needs, rows: list[Found]) -> Choice:
         remarks=tuple(mistyped_data(application)),
         slow_answers={kind.name: seconds for kind in kinds if (seconds := usual_time(kind.steps)) >= LONG},
         long_jobs={kind.name: seconds for kind in kinds if (seconds := usual_time(kind.later)) >= LONG},
+        ramp_s=day_of(application, application.load_factor).ramp if may_scale else None,
+        boot_s=application.machine.boot + REACTION if may_scale else None,
+        user_shares={users: round(share, 4) for users, share in application.users.items() if users},
         has_transactions=any(kind.does("transaction") for kind in kinds),
     )
 
@@ -153,6 +184,6 @@ def _with_alternatives(
     for at, result in spread_out(lambda study: study(), list(studies.values())) if studies else ():
         results[list(studies)[at]] = result
         tell("trying other rates and targets", len(results), len(studies))
-    results |= results.pop("growth", {})
+    results |= results.pop("growth", {}) | results.pop("headroom", {})
     choice = replace(choice, survivor=results.pop("survivor", winner.sized))
     return replace(choice, outlook=Outlook(**results, budget=outlook.budget(needs))) if results else choice

@@ -5,7 +5,9 @@ from __future__ import annotations
 import dataclasses
 import math
 from collections import defaultdict
+from collections.abc import Iterator
 
+from polyarch.choosing.applications.autoscalers import autoscalers
 from polyarch.choosing.applications.layout import DATABASE, Layout, Tier
 from polyarch.choosing.applications.model.assessment import Assessment
 from polyarch.choosing.applications.model.broadcasts import bursts_of
@@ -22,6 +24,8 @@ from polyarch.experiment.results.choice import (
     Sized,
 )
 
+DISTANT = 0.08
+"""From this round trip on, users notice their distance: a new connection takes three."""
 _ORDER = ("switch", "server", "cache", "queue", "consumer", "database", "replica", "monitor")
 
 
@@ -80,9 +84,19 @@ def sized_of(assessment: Assessment) -> Sized:
         crossing=tuple(
             dict.fromkeys(f.kind.name for f in model.demands(layout).flows if f.site and f.kind.needs_primary)
         ),
+        distant={users: round(seconds, 3) for users, seconds in _distances(assessment) if seconds >= DISTANT},
         data_copies=layout.data_copies if has_data else None,
         loses_writes=layout[DATABASE] < 2 and any(kind.does("write") for kind in application.requests),
     )
+
+
+def _distances(assessment: Assessment) -> Iterator[tuple[str, float]]:
+    """For the users of each region, the mean round trip of their requests to the servers that answer."""
+    demands = assessment.model.demands(assessment.layout)
+    for users, share in assessment.model.application.users.items():
+        flows = (flow for flow in demands.flows if flow.users == users)
+        ways = (f.share * f.distance * demands.edge_misses.get((f.kind.name, users), 1.0) for f in flows)
+        yield users, sum(ways) / share
 
 
 def broadcasts(assessment: Assessment) -> dict[str, Broadcast]:
@@ -156,6 +170,7 @@ def _roles(assessment: Assessment) -> dict[str, RoleSize]:
         Tier("cache", site): round(age, 3) for site, (age, _) in demands.caches.items() if age < math.inf
     }
     restores = {t: round(seconds, 3) for t in layout.counts if (seconds := model.repair(layout, t)) > repair}
+    scalers = autoscalers(model, layout)
     for state, queues in assessment.queues.items():
         for (tier, kind, _), queue in queues.items():
             if state:
@@ -169,6 +184,7 @@ def _roles(assessment: Assessment) -> dict[str, RoleSize]:
             cores=model.cores(layout, tier), needs=needs[tier], busy_after_loss=after.get(tier),
             used=used[tier], connections=math.ceil(demands.open.get(tier, 0.0) / layout[tier]),
             restore_s=restores.get(tier), evicts_after_s=evicts.get(tier),
+            autoscaler=scalers.get(tier.name),
         )
         for tier in sorted(layout.counts, key=lambda tier: (tier.region, _ORDER.index(tier.kind)))
     }  # fmt: skip

@@ -82,6 +82,11 @@ def can_load(model: Model, layout: Layout) -> bool:
     )
 
 
+def can_load_whole(model: Model, layout: Layout) -> bool:
+    """Whether that holds for all of its machines, and not only for a part."""
+    return can_load(model, layout) and _part(model, layout) == 1
+
+
 def under_load(
     model: Model, layout: Layout, targets: Sequence[Target], conditions: Conditions, *, brief: bool = False
 ) -> Loaded:

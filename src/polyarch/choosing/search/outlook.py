@@ -12,7 +12,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from polyarch.choosing.applications.description import SIZES, Machine
-from polyarch.choosing.applications.layout import Layout
+from polyarch.choosing.applications.layout import Layout, slug
 from polyarch.choosing.applications.model.assessment import Assessment
 from polyarch.choosing.applications.model.planner import EFFORT, Planner
 from polyarch.choosing.applications.model.simplicity import simplest
@@ -20,9 +20,12 @@ from polyarch.choosing.applications.quantities import RATE
 from polyarch.choosing.applications.targets import COST, is_availability, target_of
 from polyarch.choosing.search import reasons
 from polyarch.choosing.search.figures import sized_of
+from polyarch.choosing.search.growth import future_of, is_alike, shortage_of
 from polyarch.choosing.search.search import Found, Needs
 from polyarch.experiment.results.choice import ONE_REGION, ONE_ZONE, Alternative, PricePoint, Sized
 
+ROOM, _TIGHT = 1.5, 1.2
+"""If the winner cannot take the second factor of its rate, a layout for the first is priced."""
 _AtRate = Callable[[float], Sized | None]
 """The cheapest layout at a rate."""
 
@@ -90,21 +93,20 @@ def with_times(needs: Needs, winner: Found) -> tuple[Alternative, ...]:
     )
 
 
-def highest_rate(needs: Needs, winner: Found) -> float | None:
-    """The highest rate at which the winner's machines meet the targets; None for functions.  It is also None
-    behind edge servers, where it would rest on a hit ratio that rises without bound."""
-    layout, rate = winner.layout, needs.model.application.rate
-
-    def suffices(rate: float) -> bool:
-        planner = Planner(
-            needs.model.changed(rate=rate), layout.style, winner.sized.parameters, survive=needs.survive
-        )
-        return not any(planner.shortfall(layout))
-
-    if layout.style == "functions" or layout.edge:
-        return None
-    low, high = _boundary(rate, suffices, 1.01)
-    return max(rate, _rounded_down(low)) if low < high else None
+def headroom(needs: Needs, winner: Found) -> dict[str, Any]:
+    """The fields of ``Outlook`` about the highest rate at which the winner's machines meet the targets.
+    There are none for functions, or behind edge servers, whose hit ratio would rise without bound."""
+    rate = needs.model.application.rate
+    if winner.layout.style == "functions" or winner.layout.edge:
+        return {}
+    shortage = functools.cache(lambda other: shortage_of(_with(needs, rate=other), winner))
+    low, high = _boundary(rate, lambda other: shortage(other) is None, 1.01)
+    if low == high:
+        return {}
+    found = {"highest_rate_per_s": max(rate, _rounded_down(low)), "shortage": shortage(high)}
+    if low < _TIGHT * rate and (more := float(f"{ROOM * rate:.2g}")) <= RATE.most:
+        return found | {"with_room": _alternative(needs, _cheapest(_with(needs, rate=more)), more)}
+    return found
 
 
 def growth(needs: Needs, winner: Found) -> dict[str, Any]:
@@ -116,17 +118,15 @@ def growth(needs: Needs, winner: Found) -> dict[str, Any]:
 def next_change(needs: Needs, winner: Found, cheapest: _AtRate) -> Alternative | None:
     """The rate from which another architecture wins, a further part is needed, or nothing is enough."""
 
-    def is_alike(rate: float) -> bool:
-        best = _alternative(needs, cheapest(rate), rate).best
-        same = best is not None and best.architecture == winner.sized.architecture
-        return best is not None and same and set(best.features) <= set(winner.sized.features)
+    def stays(rate: float) -> bool:
+        return is_alike(_alternative(needs, cheapest(rate), rate).best, winner.sized)
 
-    if not is_alike(rate := needs.model.application.rate):  # the simulation has overruled the arithmetic
+    if not stays(rate := needs.model.application.rate):  # the simulation has overruled the arithmetic
         return None
     charted = (float(f"{rate * 10 ** (n / 4):.2g}") for n in range(1, 9))  # so that ``by_rate`` agrees
     for low, high in itertools.pairwise([rate, *charted]):
-        if high <= RATE.most and not is_alike(high):
-            _, first = _bisect(low, high, is_alike, 1.05)
+        if high <= RATE.most and not stays(high):
+            _, first = _bisect(low, high, stays, 1.05)
             return _alternative(needs, cheapest(first), float(f"{first:.2g}"))
     return None
 
@@ -219,14 +219,41 @@ def without_shards(needs: Needs, winner: Found) -> Sized | None:
 
 def with_edge(needs: Needs, winner: Found) -> Sized | None:
     """The cheapest layout behind edge servers, if the winner has none although they would answer most
-    requests.  Their price decides that, and it varies widely between providers."""
+    requests, or has distant users.  Their price decides that, and it varies widely between providers."""
     hits = needs.model.edge_hits
     answered = sum(kind.share * hits.get(kind.name, 0.0) for kind in needs.model.application.requests)
-    if winner.layout.edge or answered <= 0.5:
+    if winner.layout.edge or answered <= (0.0 if winner.sized.distant else 0.5):
         return None
     some = tuple((style, {**fixed, "edge": 1}) for style, fixed in needs.candidates if "edge" not in fixed)
     best = _cheapest(dataclasses.replace(needs, candidates=some))
     return best if best and (best.cost or 0.0) > (winner.sized.cost or 0.0) else None
+
+
+def with_regions(needs: Needs, winner: Found) -> Sized | None:
+    """The cheapest layout with servers in the regions of the distant users, if that brings any closer."""
+    if not winner.sized.distant:
+        return None
+    regions = "+".join(map(slug, dict.fromkeys([*winner.layout.regions, *winner.sized.distant])))
+    given = dict(needs.candidates)
+    style = winner.layout.style if winner.layout.style in ("services", "functions") else "replicated"
+    some = ((style, {**given.get(style, {}), "regions": regions}),)
+    best = _cheapest(dataclasses.replace(needs, candidates=some))
+    return best if best and best.regions != winner.sized.regions else None
+
+
+def other_sizes(needs: Needs, winner: Found) -> tuple[Sized, ...]:
+    """The winner with many small servers, and with a few large ones."""
+    layout, offered = winner.layout, needs.model.application.machine.sizes
+    fixed = dict(needs.candidates)[layout.style]
+    if layout.style != "replicated" or fixed.keys() & {"servers", "sizes", "role_cores"}:
+        return ()
+    servers = winner.sized.roles["server"]
+    large = max((n for n in offered if n <= servers.machines * servers.cores / 2), default=servers.cores)
+    found = []
+    for cores in sorted({offered[0], max(large, servers.cores)} - {servers.cores}):
+        some = ((layout.style, {**fixed, "edge": int(layout.edge), "role_cores": f"server={cores}"}),)
+        found.append(_cheapest(dataclasses.replace(needs, candidates=some)))
+    return tuple(filter(None, found))
 
 
 def _with_larger(needs: Needs) -> Machine:
@@ -238,13 +265,16 @@ STUDIES: dict[str, Callable[[Needs, Found], Any]] = {
     "growth": growth,
     "by_availability": by_availability,
     "times": with_times,
-    "highest_rate_per_s": highest_rate,
+    "future": functools.partial(future_of, cheapest=_cheapest),
+    "headroom": headroom,
+    "other_sizes": other_sizes,
+    "with_regions": with_regions,
     "functions_until_per_s": functions_until,
     "larger_machines": larger_machines,
     "without_shards": without_shards,
     "with_edge": with_edge,
 }
-"""By field of ``Outlook``, the longest first.  ``growth`` has two fields."""
+"""By field of ``Outlook``, the longest first.  ``growth`` and ``headroom`` have several fields."""
 
 
 def _boundary(rate: float, holds: Callable[[float], bool], precision: float) -> tuple[float, float]:

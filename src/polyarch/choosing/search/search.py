@@ -295,7 +295,7 @@ def survivor(needs: Needs) -> Sized | None:
     application = needs.model.application
     expect = tuple(text for text in application.expect if target_of(text, application).path != COST)
     needs = dataclasses.replace(
-        needs.about(replace(application, expect=expect)), survive=True, most_cores=math.inf
+        needs.about(replace(application, expect=expect, survive=True)), survive=True, most_cores=math.inf
     )
     given = [style for style, _ in needs.candidates if style in ("services", "functions")]
     least, best = math.inf, None

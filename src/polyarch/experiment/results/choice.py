@@ -27,6 +27,40 @@ def role_in_words(role: str) -> str:
     return f"{noun} in {region.replace('-', ' ').title()}" if region else noun
 
 
+class Autoscaler(Record, frozen=True, kw_only=True, omit_defaults=True):
+    """How the machines of a role follow the load, up to their number at the peak."""
+
+    least: int
+    cpu_percent: int
+    """The utilisation of their cores at which it aims."""
+    mean: float | None = None
+    """The machines that are paid for, on average."""
+
+
+class ScaledDay(Record, frozen=True, kw_only=True):
+    """A simulated day of a layout whose servers follow the load."""
+
+    requests: int
+    failed: int
+    missed: tuple[str, ...]
+    """The latency targets that it did not meet."""
+    speedup: float
+    """The factor by which the day was shortened."""
+
+
+class Spike(Record, frozen=True, kw_only=True, omit_defaults=True):
+    """The load jumps from the average to the peak, and the autoscaler catches up."""
+
+    seconds: float
+    """Until enough servers run."""
+    harmed: int
+    """The requests that fail or are too slow.  Unless all were simulated, this is a lower bound."""
+    simulated: int = 0
+    late: int | None = None
+    """The simulated requests that failed or were too slow."""
+    failed: int | None = None
+
+
 class RoleSize(Record, frozen=True, kw_only=True, omit_defaults=True):
     """The machines of one role of a described application."""
 
@@ -48,6 +82,7 @@ class RoleSize(Record, frozen=True, kw_only=True, omit_defaults=True):
     """The time to copy a machine's data back, if that prolongs its repair."""
     evicts_after_s: float | None = None
     """The age at which a cache evicts entries that have not expired."""
+    autoscaler: Autoscaler | None = None
 
 
 class AbsorbedPeak(Record, frozen=True, kw_only=True):
@@ -205,6 +240,17 @@ class Sized(Record, frozen=True, kw_only=True, omit_defaults=True):
     """By kind of request."""
     cold_share: float | None = None
     """For functions and a peak of stated length: the fraction of its requests that meet a cold start."""
+    day: ScaledDay | None = None
+    """For a winner with an autoscaler, unless it is too large to simulate."""
+    spike: Spike | None = None
+    """For such a winner, unless its usual servers can carry the peak."""
+    distant: dict[str, float] = {}
+    """By region, the mean round trip in seconds of users who are far from their servers."""
+
+    @property
+    def follows_the_load(self) -> bool:
+        """Whether any role has an autoscaler."""
+        return any(role.autoscaler for role in self.roles.values())
 
 
 class Alternative(Record, frozen=True, kw_only=True, omit_defaults=True):
@@ -233,6 +279,27 @@ class PricePoint(Record, frozen=True, kw_only=True, omit_defaults=True):
     """If this availability was priced with more zones than the description has."""
 
 
+class Shortage(Record, frozen=True, kw_only=True):
+    """What runs out first."""
+
+    role: str
+    resource: str
+    """As ``Sized.utilisation`` names it."""
+
+
+class Future(Record, frozen=True, kw_only=True, omit_defaults=True):
+    """What the stated growth does to the winner.  All times are in months."""
+
+    horizon: int
+    runs_out: int | None = None
+    """The first month in which its machines miss a target."""
+    shortage: Shortage | None = None
+    changes: int | None = None
+    """The first month from then on in which it takes another architecture or a further part."""
+    successor: Sized | None = None
+    """The cheapest layout in that month, or else at the horizon; absent if none meets the targets."""
+
+
 class Outlook(Record, frozen=True, kw_only=True, omit_defaults=True):
     """How far the choice for a described application holds.  It is computed, not simulated."""
 
@@ -254,7 +321,17 @@ class Outlook(Record, frozen=True, kw_only=True, omit_defaults=True):
     """If the size of the machines is fixed: a cheaper layout with larger ones, at the same price per core."""
     without_shards: Sized | None = None
     with_edge: Sized | None = None
-    """If edge servers would answer most requests, and only their price is against them."""
+    """If edge servers would answer most requests, and only their price is against them; or if they
+    would serve distant users."""
+    with_regions: Sized | None = None
+    """The cheapest layout with servers near its distant users."""
+    shortage: Shortage | None = None
+    """What ends ``highest_rate_per_s``."""
+    with_room: Alternative | None = None
+    """If the winner has little headroom: the cheapest layout for half as many requests again."""
+    future: Future | None = None
+    other_sizes: tuple[Sized, ...] = ()
+    """The winner with the smallest servers, and with much larger ones."""
 
 
 class Choice(ResultRecord, frozen=True, kw_only=True):
@@ -336,6 +413,12 @@ class Choice(ResultRecord, frozen=True, kw_only=True):
     """The requests whose later steps take as long."""
     unmeasured: tuple[str, ...] = ()
     """What the time limit has left out."""
+    ramp_s: float | None = None
+    """The time in which the load rises to its peak, if servers may follow it."""
+    boot_s: float | None = None
+    """The time from a higher load until a new server takes requests."""
+    user_shares: dict[str, float] = {}
+    """By region."""
 
     @property
     def exit_code(self) -> int:

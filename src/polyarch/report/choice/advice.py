@@ -14,18 +14,15 @@ from polyarch.experiment.results.choice import (
     role_in_words,
 )
 from polyarch.experiment.results.targets import Judged
+from polyarch.report.choice.changing_load import headroom, other_sizes, scaling, scaling_details
 from polyarch.report.choice.conditions import conditions, exceeds_site
 from polyarch.report.choice.database_advice import database_advice
+from polyarch.report.choice.other_options import nearer_to_users, runner_up
 from polyarch.report.choice.rollout import order_sentence
-from polyarch.report.choice.words import duration, machines, money, named, price, rate, used
+from polyarch.report.choice.words import COST_PARTS, duration, machines, money, named, price, rate, used
 from polyarch.report.figures import counted, percent, several
 
 _YEAR = 365.25 * 86_400
-_PARTS = {
-    "objects": "the object store",
-    "edge_requests": "requests to the CDN",
-    "gateway": "the functions' gateway",
-}
 _LARGE_PAYLOAD = 1e6
 """From this size on, a transfer takes longer than most requests: 80 ms at 100 Mbit/s."""
 _CHEAP_SPARES = 0.1
@@ -68,9 +65,10 @@ def application_answer(choice: Choice, *, alternatives: bool = True) -> tuple[st
         _cost(choice, best) + _cheap_spares(choice, best),
         f"The largest risk is that {largest}.",
         f"It handles {load}{', if only lost machines count as downtime' if exceeds_site(choice) else ''}.",
-        *conditions(choice, best),
-        *choice.remarks,
+        *_required(choice, best),
         *_cheaper(choice, best),
+        *scaling_details(best),
+        *other_sizes(choice, best),
         *(_survivor(choice, best) if alternatives else ()),
         *(f"{_capitalised(risk)}." for risk in risks[:-1]),
         *_availability(best),
@@ -83,37 +81,24 @@ def application_answer(choice: Choice, *, alternatives: bool = True) -> tuple[st
         *_managed(choice, best),
         *_write_fees(choice, best),
         *_needs(choice, best),
-        *_with_edge(choice),
         *_unpriced(choice),
-        *_endless_traffic(choice, best),
         *_left_out(choice, best),
-        *(_outlook(choice, choice.outlook, best) if choice.outlook else ()),
+        *(_outlook(choice.outlook, best) if choice.outlook else ()),
         *_method(choice, best),
-        *ending,
         choice.costs,
     )
 
 
 def essentials(choice: Choice, best: Sized) -> tuple[list[str], list[str]]:
     """The remarks that a short answer must have, and those that it should have, the most important first."""
-    required = [
-        *_unfinished(choice),
-        *conditions(choice, best),
-        *choice.remarks,
-        *_endless_traffic(choice, best),
-    ]
-    if not best.conclusive:
-        required.append("Its latency rests on formulas; no simulation was long enough to confirm it.")
-    required += _runner_up(choice, best)
     _, *risks = _risks(choice, best)
     has_other_survivor = choice.survivor and choice.survivor.roles != best.roles
-    return required, [
+    return [*_required(choice, best)], [
         *_write_fees(choice, best),
         *(f"{_capitalised(risk)}." for risk in risks[:-1]),
         *order_sentence(choice, best),
         *database_advice(best),
         *_pushes(choice, best),
-        *_with_edge(choice),
         *(_survivor(choice, best) if has_other_survivor and not _cheap_spares(choice, best) else ()),
         *_outbox(best),
         *_unpriced(choice),
@@ -121,21 +106,22 @@ def essentials(choice: Choice, best: Sized) -> tuple[list[str], list[str]]:
     ]
 
 
+def _required(choice: Choice, best: Sized) -> Iterator[str]:
+    """Both forms of the answer have these."""
+    yield from _unfinished(choice)
+    yield from conditions(choice, best)
+    yield from choice.remarks
+    yield from _endless_traffic(choice, best)
+    yield from scaling(choice, best)
+    yield from headroom(choice, best)
+    if not best.conclusive:
+        yield "Its latency rests on formulas; no simulation was long enough to confirm it."
+    yield from runner_up(choice, best)
+    yield from nearer_to_users(choice, best)
+
+
 def _capitalised(text: str) -> str:
     return text[0].upper() + text[1:]
-
-
-def _runner_up(choice: Choice, best: Sized) -> Iterator[str]:
-    shards = best.cheaper.parameters.get("shards", 1) if best.cheaper else 1
-    if best.cheaper and shards > best.parameters.get("shards", 1):
-        yield f"The runner-up has {shards:,} shards to run, for {price(best.cheaper)}."
-    elif choice.runners_up:
-        # With one module, separate services are the winner under another name.
-        second = min(choice.runners_up, key=lambda other: price(other) == price(best))
-        name = second.architecture if second.features == best.features else named(second)
-        yield f"The runner-up is {name}, for {price(second)}."
-    elif choice.others:
-        yield "No other architecture was found that meets the targets."
 
 
 def _unfinished(choice: Choice) -> list[str]:
@@ -166,11 +152,11 @@ def _cost(choice: Choice, best: Sized) -> str:
         parts = {name: round(cost, digits) for name, cost in parts.items()}
         parts[roughest] += round(best.cost or 0, digits) - sum(parts.values())  # so that they add up
         total += ": " + several(
-            f"{'at least ' if name in choice.unpriced else ''}{money(cost)} for {_PARTS.get(name, name)}"
+            f"{'at least ' if name in choice.unpriced else ''}{money(cost)} for {COST_PARTS.get(name, name)}"
             for name, cost in parts.items()
         )
     elif parts:
-        total += f" for {several(_PARTS.get(name, name) for name in parts)}"
+        total += f" for {several(COST_PARTS.get(name, name) for name in parts)}"
     unknown = [name for name in choice.unpriced if name not in parts]
     return f"{total}, plus {several(unknown)}." if unknown else f"{total}."
 
@@ -435,14 +421,6 @@ def _needs(choice: Choice, best: Sized) -> Iterator[str]:
         yield f"A CDN {verb} {hits} requests, which depends on stale and on the data's keys and skew."
 
 
-def _with_edge(choice: Choice) -> Iterator[str]:
-    if choice.outlook and (other := choice.outlook.with_edge):
-        yield (
-            f"With a CDN, it costs {price(other)}. If yours charges less, set prices.cdn and "
-            f"prices.cdn_requests."
-        )
-
-
 def _unpriced(choice: Choice) -> Iterator[str]:
     if choice.unpriced:
         sizes = {"storage": "each data set", "traffic": "each request"}
@@ -469,7 +447,7 @@ def _method(choice: Choice, one: Sized) -> Iterator[str]:
         yield "There were too many layouts to try them all, so a better one may exist."
 
 
-def _outlook(choice: Choice, outlook: Outlook, best: Sized) -> Iterator[str]:
+def _outlook(outlook: Outlook, best: Sized) -> Iterator[str]:
     if other := outlook.larger_machines:
         yield (
             f"A larger machine would be cheaper at the same price per core: {named(other)} on "
@@ -480,11 +458,6 @@ def _outlook(choice: Choice, outlook: Outlook, best: Sized) -> Iterator[str]:
         yield f"Without shards, {named(other)} on {machines(other)} would do, for {cost}."
     if average := outlook.functions_until_per_s:
         yield f"Functions are cheaper than machines up to an average of about {rate(average)}."
-    growth = []
-    if (highest := outlook.highest_rate_per_s) == choice.rate_per_s:
-        growth.append("The winner's size leaves little room for a higher rate.")
-    elif highest:
-        growth.append(f"The winner's size should be enough for up to {rate(highest)}.")
     if change := outlook.change:
         then = (
             f"{named(change.best)} is expected to win"
@@ -493,9 +466,7 @@ def _outlook(choice: Choice, outlook: Outlook, best: Sized) -> Iterator[str]:
         )
         if change.over_budget:
             then = "the cost passes your budget"
-        growth.append(f"At about {rate(change.rate_per_s)}, {then}.")
-    if growth:
-        yield " ".join(growth)
+        yield f"At about {rate(change.rate_per_s)}, {then}."
     yield " ".join(
         f"At {'half' if one.times < 1 else 'twice'} the stated times, {_instead(one, best)}."
         for one in outlook.times

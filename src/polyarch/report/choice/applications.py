@@ -10,7 +10,7 @@ from polyarch.report.choice.advice import application_answer
 from polyarch.report.choice.cost_charts import cost_by_availability, cost_by_rate, stages
 from polyarch.report.choice.deployment import deployment
 from polyarch.report.choice.rollout import changes_table
-from polyarch.report.choice.words import duration, money, named, price, rate, scarcest
+from polyarch.report.choice.words import count_of, duration, money, named, price, rate, scarcest
 from polyarch.report.document import Cell, Document, Grid, Picture, Row
 from polyarch.report.figures import counted, number, percent, several
 from polyarch.report.wiring import boxes
@@ -110,7 +110,7 @@ def roles_table(best: Sized) -> Iterator[Grid]:
     ]
     rows = [
         [
-            role_in_words(name), number(role.machines), number(role.cores), _resources(best, name),
+            role_in_words(name), count_of(role), number(role.cores), _resources(best, name),
             "" if role.busy_after_loss is None else percent(role.busy_after_loss),
             *(number(role.needs[what]) if what in role.needs else "" for what in ("workers", "pool")),
         ]

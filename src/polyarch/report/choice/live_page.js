@@ -4,7 +4,11 @@
 const element = (id) => document.getElementById(id);
 const editor = element("text");
 const TYPING = 200; // ms; longer than the pause between two keys
-let edits = 0, changed = {}, isBusy = false, timer, view = null;
+const CONTROLS = ["rate", "zones", "survive", "expect"];
+let edits = 0, timer, view = null;
+let changed = {}; // the controls whose values are not in the editor's text yet
+let isControlWrong = false;
+let estimating = null; // the promise of the answer from the formulas, while one is computed
 
 async function ask(action, body) {
   try {
@@ -34,6 +38,7 @@ function show(reply) {
   element("mistake").textContent = reply.line ? `Line ${reply.line}: ${reply.mistake}` : reply.mistake;
   showLines(reply.line);
   view = reply.view;
+  isControlWrong = !view && !reply.line;
   for (const id of ["svg", "mermaid"]) element(id).disabled = !view?.[id];
   if (!view) return showStatus("outdated", "This answer is for an earlier description.");
   showStatus(view.state, view.status);
@@ -51,44 +56,58 @@ function showControls(reply) {
   slider.value = power;
 }
 
-async function update() {
-  if (isBusy) return;
-  const edit = edits;
-  isBusy = true;
-  const reply = await ask("estimate", { text: editor.value, controls: changed });
-  isBusy = false;
-  if (edit !== edits) {
+function update() {
+  estimating ??= estimate().finally(() => (estimating = null));
+  return estimating;
+}
+
+async function estimate() {
+  let edit, reply;
+  do {
     clearTimeout(timer);
-    return update();
-  }
-  if (!reply.view) return show(reply);
+    timer = null;
+    edit = edits;
+    reply = await ask("estimate", { text: editor.value, controls: changed });
+  } while (edit !== edits);
+  show(reply);
+  if (!reply.view) return;
   changed = {};
   if (editor.value !== reply.text) editor.value = reply.text;
-  keep();
-  show(reply);
   showControls(reply);
-  const simulated = await ask("confirm", { text: reply.text });
+  keep();
+  simulate(reply.text, edit);
+}
+
+async function simulate(text, edit) {
+  const simulated = await ask("confirm", { text });
   if (edit !== edits) return;
   if (simulated.view) return show(simulated);
   showStatus("computed", `From the formulas alone: ${simulated.mistake || "another page is using the simulator."}`);
 }
 
 function keep() {
-  sessionStorage.setItem(location.pathname, JSON.stringify({ text: editor.value, controls: changed }));
+  const shown = Object.fromEntries(CONTROLS.map((id) => [id, element(id).value]));
+  const kept = { text: editor.value, changed, shown, html: element("result").innerHTML };
+  sessionStorage.setItem(location.pathname, JSON.stringify(kept));
 }
 
 function restore() {
   const kept = JSON.parse(sessionStorage.getItem(location.pathname));
   if (!kept) return;
   editor.value = kept.text;
-  changed = kept.controls;
-  for (const [id, value] of Object.entries(changed)) element(id).value = value;
+  changed = kept.changed;
+  showControls({ controls: kept.shown, rate: Number(kept.shown.rate) || 1 });
+  element("result").innerHTML = kept.html;
 }
 
-// Options without a key in the description go along as a comment.
+// Options without a key in the description go along as comments, as do controls that a mistake holds up.
 function description() {
   const { command } = element("yaml").dataset;
-  return command ? `# The page's answer is that of: ${command}\n${editor.value}` : editor.value;
+  const comments = command ? [`The page's answer is that of: ${command}`] : [];
+  for (const [id, value] of Object.entries(changed)) {
+    comments.push(`Not applied because of a mistake: ${id}: ${value.replace(/\s+/g, " ")}`);
+  }
+  return comments.map((comment) => `# ${comment}\n`).join("") + editor.value;
 }
 
 function edited(delay) {
@@ -99,7 +118,10 @@ function edited(delay) {
   timer = setTimeout(update, delay);
 }
 
-function download(suffix, type, content) {
+async function download(suffix, type, contentNow) {
+  await (timer ? update() : estimating); // the latest edit may still be on its way
+  const content = contentNow();
+  if (content === undefined) return;
   const link = document.createElement("a");
   link.download = element("yaml").dataset.name.replace(/\.\w+$/, suffix);
   link.href = URL.createObjectURL(new Blob([content], { type }));
@@ -108,11 +130,11 @@ function download(suffix, type, content) {
 }
 
 editor.addEventListener("input", () => {
-  changed = {};
+  if (isControlWrong) changed = {};
   showLines();
   edited(TYPING);
 });
-for (const id of ["rate", "zones", "survive", "expect"]) {
+for (const id of CONTROLS) {
   element(id).addEventListener("input", () => {
     changed[id] = element(id).value;
     edited(element(id).options ? 0 : TYPING);
@@ -122,11 +144,12 @@ element("slider").addEventListener("input", ({ target }) => {
   changed.rate = element("rate").value = String(Number((10 ** target.value).toPrecision(2)));
   edited(TYPING / 2);
 });
-element("yaml").addEventListener("click", () => download(".yaml", "application/yaml", description()));
-element("svg").addEventListener("click", () => download(".svg", "image/svg+xml", view.svg));
-element("mermaid").addEventListener("click", () => download(".mmd", "text/vnd.mermaid", view.mermaid));
+element("yaml").addEventListener("click", () => download(".yaml", "application/yaml", description));
+element("svg").addEventListener("click", () => download(".svg", "image/svg+xml", () => view?.svg));
+element("mermaid").addEventListener("click", () => download(".mmd", "text/vnd.mermaid", () => view?.mermaid));
 element("revert").addEventListener("click", () => {
   editor.value = editor.defaultValue;
+  changed = {};
   editor.dispatchEvent(new Event("input"));
 });
 restore();

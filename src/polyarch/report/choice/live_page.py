@@ -58,26 +58,41 @@ def view_of(choice: Choice, expected: Choice | None = None) -> View:
     """``expected``: the answer of the formulas, if ``choice`` is that of the simulation."""
     state, status = _status(choice, expected)
     best, (first, *rest) = choice.best, filter(None, choice.answer)
-    lead = f'<p class="answer">{escape(first)}</p>'
+    lead = (
+        f'<p class="answer">{escape(first)}{_correction(expected.answer[0], first) if expected else ""}</p>'
+    )
     remarks = f"<ul>{''.join(f'<li>{escape(one)}</li>' for one in rest)}</ul>"
     others = alternatives_table(choice)
     alternatives = grid_element(others) if others.rows else ""
     if best is None:
         return View(state, status, lead + remarks + alternatives)
+    earlier = _figures(expected) if expected else {}
+    tiles = "".join(
+        f"<div><dt>{name}</dt><dd>{escape(value)}{_correction(earlier.get(name, value), value)}</dd></div>"
+        for name, value in _figures(choice).items()
+    )
+    picture = deployment("", best, choice)
+    figure = f"<figure>{picture.svg}<figcaption>{escape(picture.note)}</figcaption></figure>"
+    grids = *roles_table(best), changes_table(choice, best)
+    table = "".join(grid_element(grid, stacks=True) for grid in grids if grid.rows)
+    html = f"<dl>{tiles}</dl>{lead}{figure}{table}{alternatives}<h2>Remarks</h2>{remarks}"
+    return View(state, status, html, svg_file(best, choice), mermaid(best, choice))
+
+
+def _figures(choice: Choice) -> dict[str, str]:
+    if (best := choice.best) is None:
+        return {}
     role = max(best.utilisation, key=lambda role: max(best.utilisation[role].values()), default="")
-    figures = {
+    return {
         "Cost a month": ("at least " if choice.unpriced else "") + money(best.cost, best.currency),
         "Bottleneck": f"{role_in_words(role)}: {scarcest(best, role)}" if role else "no machines",
         "Downtime a year from lost machines": duration(best.downtime_s_per_year or 0.0),
     }
-    tiles = "".join(f"<div><dt>{name}</dt><dd>{escape(value)}</dd></div>" for name, value in figures.items())
-    picture = deployment("", best, choice)
-    figure = f"<figure>{picture.svg}<figcaption>{escape(picture.note)}</figcaption></figure>"
-    table = "".join(
-        grid_element(grid) for grid in (*roles_table(best), changes_table(choice, best)) if grid.rows
-    )
-    html = f"<dl>{tiles}</dl>{lead}{figure}{table}{alternatives}<h2>Remarks</h2>{remarks}"
-    return View(state, status, html, svg_file(best, choice), mermaid(best, choice))
+
+
+def _correction(before: str, now: str) -> str:
+    """A reader may have noted what the formulas said."""
+    return "" if before == now else f"<small>Before the simulation: {escape(before)}</small>"
 
 
 def _status(choice: Choice, expected: Choice | None) -> tuple[str, str]:

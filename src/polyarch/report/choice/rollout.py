@@ -55,6 +55,8 @@ def _changes(choice: Choice, best: Sized) -> Iterator[Change]:
         yield Change("load balancer", "Put a load balancer in front of the one server.", "ALB")
         what = "Move sessions and files off that server, and then add the others."
         yield Change("servers", what, "EC2")
+    if best.follows_the_load:
+        yield Change("autoscaler", "Let an autoscaler add and remove servers.", "EC2 Auto Scaling")
     if best.architecture == "services":
         yield Change("services", "Split off one module at a time as a service.", "EC2")
     if has("edge servers"):

@@ -6,7 +6,7 @@ import textwrap
 
 from polyarch.experiment.results.choice import Choice, Sized, role_in_words
 from polyarch.report.choice.advice import application_answer, essentials
-from polyarch.report.choice.words import rate, scarcest
+from polyarch.report.choice.words import count_of, rate, scarcest
 from polyarch.report.document import Document, Grid, Row
 from polyarch.report.figures import counted, number
 
@@ -14,7 +14,7 @@ _LINES, _WIDTH = 23, 80
 """A terminal of the classic size, without the line of the prompt."""
 _FRAME = 7
 """The title, three empty lines, the head of the table and its note."""
-_FEWEST_ROLES, _MOST_ROLES = 6, 8
+_FEWEST_ROLES, _MOST_ROLES = 5, 8
 _MORE = "--full adds the steps to build it, other candidates and the assumptions."
 
 
@@ -47,11 +47,11 @@ def _roles(best: Sized, most: int) -> Grid:
     rows: list[Row] = []
     if best.architecture == "functions":
         rows.append(["functions", "on demand", f"{number(best.instances or 1)} at once", ""])
-    names = list(best.roles)
+    names = [name for name in best.roles if name != "monitor" or len(best.roles) <= most]  # it has no load
     shown = names if len(names) <= most else names[: most - 1]
     for name in shown:
         role = best.roles[name]
-        size = f"{role.machines:,} x {counted(role.cores, 'core')}"
+        size = f"{count_of(role)} x {counted(role.cores, 'core')}"
         needs = ", ".join(f"{what} {count:,}" for what, count in sorted(role.needs.items(), reverse=True))
         shards = best.parameters.get("shards", 1)
         label = f"database ({shards:,} shards)" if name == "database" and shards > 1 else role_in_words(name)

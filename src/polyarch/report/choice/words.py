@@ -6,6 +6,13 @@ from polyarch.core.quantities import in_bits, in_bytes
 from polyarch.experiment.results.choice import RoleSize, Sized
 from polyarch.report.figures import counted, number, percent, several
 
+COST_PARTS = {
+    "objects": "the object store",
+    "edge_requests": "requests to the CDN",
+    "gateway": "the functions' gateway",
+}
+"""The parts of a bill whose names are not words."""
+
 
 def named(one: Sized) -> str:
     """``replicated with a cache``"""
@@ -20,7 +27,13 @@ def machines(one: Sized) -> str:
         return counted(one.machines, "machine")
     least = f"{cores[0]} to " if len(cores) > 1 else ""
     each = " each" if one.machines > 1 else ""
-    return f"{counted(one.machines, 'machine')} with {least}{counted(cores[-1], 'core')}{each}"
+    count = "up to " * one.follows_the_load + counted(one.machines, "machine")
+    return f"{count} with {least}{counted(cores[-1], 'core')}{each}"
+
+
+def count_of(role: RoleSize) -> str:
+    """``12``, or ``3 to 12`` with an autoscaler."""
+    return (f"{role.autoscaler.least:,} to " if role.autoscaler else "") + f"{role.machines:,}"
 
 
 def scarcest(one: Sized, role: str) -> str:

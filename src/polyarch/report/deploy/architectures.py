@@ -22,6 +22,7 @@ import yaml
 from polyarch.core import Architecture, Http, Job
 from polyarch.core.node import config_of
 from polyarch.experiment.errors import BadUse
+from polyarch.experiment.results.choice import Autoscaler
 from polyarch.report.deploy import kubernetes
 from polyarch.runtimes.loading import ImportPath
 from polyarch.runtimes.local.deployed import (
@@ -100,7 +101,9 @@ class Manifests:
         name: str,
         requests: Mapping[str, Mapping[str, str]],
         tolerates: Mapping[str, bool],
+        autoscalers: Mapping[str, Autoscaler] = {},
     ) -> None:
+        self.autoscalers = autoscalers
         self.architecture = architecture
         self.job = job
         self.name = "".join(c if c.isalnum() else "-" for c in name.lower()).strip("-")
@@ -233,6 +236,8 @@ USER {_NOBODY}:{_NOBODY}
                 to = [{"name": n, "port": 80 + i, "targetPort": n} for i, n in enumerate(web)]
                 yield kubernetes.service(f"{role}-web", labels, to)
             yield self._stateful_set(role, processes, labels, ports)
+            if scaler := self.autoscalers.get(role):
+                yield kubernetes.autoscaler(role, labels, scaler.least, len(processes), scaler.cpu_percent)
             if role in self.tolerates:
                 yield kubernetes.disruption_budget(role, labels, tolerates=self.tolerates[role])
         yield kubernetes.network_policy(self.name, mine, {"from": [{"podSelector": {"matchLabels": mine}}]})

@@ -10,6 +10,7 @@ from typing import Any
 _VERSIONS = {
     "Deployment": "apps/v1",
     "StatefulSet": "apps/v1",
+    "HorizontalPodAutoscaler": "autoscaling/v2",
     "Job": "batch/v1",
     "PodDisruptionBudget": "policy/v1",
     "NetworkPolicy": "networking.k8s.io/v1",
@@ -63,6 +64,20 @@ def disruption_budget(name: str, labels: Mapping[str, str], *, tolerates: bool) 
     """A PodDisruptionBudget that lets one pod be down only if the system tolerates that."""
     spec = {"maxUnavailable": int(tolerates), "selector": {"matchLabels": labels}}
     return manifest("PodDisruptionBudget", name, labels, spec=spec)
+
+
+def autoscaler(
+    name: str, labels: Mapping[str, str], least: int, most: int, cpu_percent: int
+) -> dict[str, Any]:
+    """A HorizontalPodAutoscaler for the StatefulSet with this name."""
+    target = {"type": "Utilization", "averageUtilization": cpu_percent}
+    spec = {
+        "scaleTargetRef": {"apiVersion": _VERSIONS["StatefulSet"], "kind": "StatefulSet", "name": name},
+        "minReplicas": least,
+        "maxReplicas": most,
+        "metrics": [{"type": "Resource", "resource": {"name": "cpu", "target": target}}],
+    }
+    return manifest("HorizontalPodAutoscaler", name, labels, spec=spec)
 
 
 def network_policy(name: str, labels: Mapping[str, str], rule: Mapping[str, Any]) -> dict[str, Any]:

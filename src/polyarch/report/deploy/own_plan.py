@@ -264,6 +264,8 @@ class PlanManifests:
         yield "Compose runs all of it on one machine, so it does not survive the loss of that machine"
         if "network" not in self.allowed:
             yield "its services cannot reach any host outside it; --allow network lets them"
+        if any(role.autoscaler for role in self.roles.values()):
+            yield "Compose has no autoscaler, so it runs all servers of the peak"
         left = [role_in_words(name) for name, role in self.roles.items() if role.kind not in _EXPORTED]
         if left:
             yield f"these parts of the plan are left out: {several(left)}"

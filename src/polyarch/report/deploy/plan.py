@@ -285,7 +285,8 @@ class Plan:
                 assert run is not None
                 requests, sized = requests_of(run, self.system), self._sized_roles()
                 requests |= {role: {**requests[role], "cpu": f"{1000 * n}m"} for role, n in sized.items()}
-            made = Manifests(self.asked.architecture, self.asked.job, self.name, requests, tolerates)
+            scalers = self.described.autoscalers if self.described else {}
+            made = Manifests(self.asked.architecture, self.asked.job, self.name, requests, tolerates, scalers)
             title, builds = (
                 self.name,
                 [shlex.join(["docker", "build", "-t", made.name, f"{self.folder}/image"])],
@@ -295,6 +296,12 @@ class Plan:
             ]
             if self.described is not None:
                 notes.append("its nodes only use up the stated times: replace them with your own images")
+            if scalers and self.to == "compose":
+                notes.append("Compose has no autoscaler, so it runs all servers of the peak")
+            elif scalers:
+                notes.append(
+                    "its autoscaler needs the metrics server, and saves money only if nodes scale too"
+                )
             if sized:
                 notes.append(
                     f"the cores of {', '.join(sized)} are requested as given, not as measured; "

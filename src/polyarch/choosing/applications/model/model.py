@@ -14,9 +14,13 @@ from polyarch.choosing.applications.keys import share_of_first_shard
 from polyarch.choosing.applications.layout import DATABASE, REPLICA, Layout, Tier
 from polyarch.choosing.applications.model.buffers import BUFFERS, disk_reads
 from polyarch.choosing.applications.model.demands import Demands, Resource, Work, edge_misses
+from polyarch.choosing.applications.model.scaling import REACTION, Day, Fleet, day_of, fleet_for, survivors
 
 _BILLED_GB = 1024e6
 """Lambda bills 1,024 of its MB as one GB."""
+MARGIN = 0.05
+"""How much more the computing of a simpler layout may cost.  The model's median error of capacity is nearly
+twice as large."""
 
 
 class Bill(NamedTuple):
@@ -175,15 +179,54 @@ class Model:
         factor = self.application.load_factor
         return self if factor == 1 else self.changed(rate=self.application.rate * factor, load_factor=1.0)
 
+    def day(self, layout: Layout) -> Day:
+        """The load of the servers.  Edge servers pass on a larger share of a lower load."""
+        average = self.application.load_factor
+        if layout.edge:
+            usual, most = (
+                sum(map(model.demands(layout).arriving, model.demands(layout).running))
+                for model in (self._on_average, self)
+            )
+            average = min(0.999, max(average, usual / most)) if most else average
+        return day_of(self.application, average)
+
+    def fleet(self, layout: Layout, tier: Tier, count: int, cores: int) -> Fleet | None:
+        """The autoscaler of a role with these machines at the peak; None if it keeps them all.  Servers
+        that hold open connections stay."""
+        application, machine = self.application, self.application.machine
+        is_fixed = application.load_factor == 1 or application.connections.open or not machine.autoscale
+        if is_fixed or tier.kind != "server" or count < 3:
+            return None
+        busy = self.cores_needed(self.work(layout, tier, 1)) / cores
+        has_spares = application.survive or application.zones > 1
+        needed = survivors(count, application.zones) if has_spares else count
+        lag = machine.boot + REACTION
+        return fleet_for(self.day(layout), lag, count, needed, min(needed, busy), application.zones)
+
+    def fleets(self, layout: Layout) -> dict[Tier, Fleet]:
+        """The roles that follow the load.  None does if that saves too little to be worth an autoscaler."""
+        if self.application.load_factor == 1:
+            return {}
+        found = {
+            tier: fleet
+            for tier, count in layout.sizes
+            if (fleet := self.fleet(layout, tier, count, self.cores(layout, tier)))
+        }
+        return found if self._spared_cores(layout, found) > MARGIN * self.total_cores(layout) else {}
+
+    def _spared_cores(self, layout: Layout, fleets: dict[Tier, Fleet]) -> float:
+        return sum((fleet.most - fleet.mean) * self.cores(layout, tier) for tier, fleet in fleets.items())
+
     def bill(self, layout: Layout) -> Bill:
-        """Machines are rented for the peak; functions and traffic are billed for the average."""
+        """Machines are rented for the peak, unless they follow the load.  Functions and traffic are billed
+        for the average."""
         application, prices = self.application, self.application.prices
         functions, gateway = self._functions_bill(layout) if layout.style == "functions" else (0.0, 0.0)
         if layout.edge not in self._usage:
             self._usage[layout.edge] = self._usage_bill(self.edge_hits if layout.edge else {})
         core = application.machine.price / application.machine.cores
         return self._usage[layout.edge]._replace(
-            machines=core * self.total_cores(layout),
+            machines=core * (self.total_cores(layout) - self._spared_cores(layout, self.fleets(layout))),
             functions=functions,
             gateway=gateway,
             storage=self.stored / 1e9 * layout.data_copies * prices.storage,

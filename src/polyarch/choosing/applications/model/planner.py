@@ -59,7 +59,7 @@ class Planner:
         survive: bool = False,
         effort: int = EFFORT,
     ) -> None:
-        self.model = model.changed()  # its effort must not depend on earlier searches
+        self.model = model.changed(survive=survive)  # its effort must not depend on earlier searches
         self.sizes, self._effort = Sizes(self.model, style, fixed, survive=survive), effort
         self.targets = [target_of(text, model.application) for text in model.application.expect]
         self.latencies = [target for target in self.targets if is_latency(target)]

@@ -7,12 +7,10 @@ import math
 from collections.abc import Iterator, Mapping
 
 from polyarch.choosing.applications.layout import DATABASE, REPLICA, Layout, Tier
+from polyarch.choosing.applications.model.model import MARGIN
 from polyarch.choosing.applications.model.planner import EFFORT, Planner
 from polyarch.choosing.applications.targets import COST
 
-MARGIN = 0.05
-"""How much more the computing of a simpler layout may cost.  The model's median error of capacity is nearly
-twice as large."""
 _COMPUTING = ("machines", "functions", "gateway")
 _FLEET = 8
 """With more machines in a role, larger ones are tried.  Below it, each loss would take away too much."""

@@ -167,7 +167,7 @@ class Sizes:
         return layout.resized({tier: n for tier, n in counts.items() if tier != QUEUE}, cores=cores)
 
     def _cheapest(self, layout: Layout, tier: Tier, suffices: Suffices) -> tuple[int, int] | None:
-        """The number and the size of the machines with the fewest cores in all; among equals the largest."""
+        """The number and the size of the machines with the fewest paid cores; among equals the largest."""
         limit, given = self.model.application.machine.busy, self.given(tier)
         load = 0.0 if tier.is_sharded else self.model.cores_needed(self.model.work(layout, tier, 1))
         fewest = 1 + (self.survival.is_required and tier != QUEUE)
@@ -180,13 +180,18 @@ class Sizes:
                 count, cores
             )
 
+        def paid(count: int, cores: int) -> float:
+            fleet = self.model.fleet(layout, tier, count, cores)
+            return cores * (fleet.mean if fleet else count)
+
         best = None
         for cores in self.offered(tier):
             most = given or _MOST.get(tier.kind, 10**10)
             if best:
                 most = min(most, best[0] * best[1] // cores)
             least = given or max(fewest, int(load / cores / limit) + 1)
-            if count := least_that(functools.partial(is_enough, cores), least, most):
+            count = least_that(functools.partial(is_enough, cores), least, most)
+            if count and (best is None or paid(count, cores) <= paid(*best)):
                 best = count, cores
         # Each cache has its own entries, so a larger one spares the database more than a further one.
         if best and tier.kind == "cache" and not given and best[0] > fewest:

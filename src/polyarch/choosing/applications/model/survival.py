@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import dataclasses
-import math
 from collections.abc import Iterable
 
 from polyarch.choosing.applications.description import Application
 from polyarch.choosing.applications.layout import DATABASE, REPLICA, Layout, Tier
+from polyarch.choosing.applications.model.scaling import survivors
 
 EMPTY_CACHE = "with an empty cache"
 EMPTY_EDGE = "with empty edge servers"
@@ -25,7 +25,7 @@ class Survival:
 
     def left(self, count: int) -> int:
         """The survivors of so many machines, which are spread evenly over the zones."""
-        return count - (math.ceil(count / self.zones) if self.zones > 1 else self.is_required)
+        return survivors(count, self.zones) if self.is_required else count
 
     def indispensable(self, layout: Layout) -> list[Tier]:
         """The roles that need a second machine, and have none."""
