@@ -197,7 +197,7 @@ def planned(name: str, folder: Path) -> tuple[float, float | None]:
 
     lay_out(name, folder)
     user = shlex.join([sys.executable, __file__, "--use", name])
-    options = "--on", "local", "--tests", user, "--rate", "1", "--json", "plan.json"
+    options = "--on", "local", "--tests", user, "--mix", "journey", "--rate", "1", "--json", "plan.json"
     polyarch(folder, "plan.txt", "choose", ".", "one_server", *options)
     application = read(folder / ".polyarch/application.yaml")
     model, server = Model(application), Tier("server")

@@ -19,7 +19,8 @@ from polyarch.diagnosis.capacity.compilers import compiled_between, compilers
 from polyarch.diagnosis.capacity.costs import Cost, Timing, observed
 from polyarch.diagnosis.capacity.locks import longest_lock
 from polyarch.diagnosis.capacity.measuring import wire_bytes
-from polyarch.diagnosis.capacity.run_queue import delay_between, delays
+from polyarch.diagnosis.capacity.run_queue import RunQueues, Thread, delay_between, our_processes, run_queues
+from polyarch.diagnosis.capacity.traffic_mix import group_of, usual_mix
 from polyarch.diagnosis.capacity.warming import until_compiled, warm_up
 from polyarch.diagnosis.oracle.aims import Call
 from polyarch.diagnosis.oracle.observation import Observation, Timed
@@ -91,11 +92,44 @@ def test_the_size_of_an_answer_is_that_on_the_wire(is_chunked):
     assert len(packed) < wire_bytes(response) < len(packed) + 300
 
 
-def test_waiting_for_a_core_is_no_wait_but_cannot_hide_one():
-    before, after = {"web-0": {1: 1.0}, "db-0": {}}, {"web-0": {1: 1.03, 2: 0.02}, "db-0": {3: 0.01}}
-    assert delay_between(before, after, core_seconds=0.02) == pytest.approx(0.04)
-    assert delay_between(before, after, core_seconds=0.001) == pytest.approx(0.005)
-    assert delays({"web-0": [2**30]}) == {"web-0": {}}
+@pytest.mark.parametrize(
+    ("theirs", "ours", "idle", "spent", "delay"),
+    [
+        ({1: Thread(1.01, 1.03), 2: Thread(0.01, 0.02)}, {}, 0.0, 0.02, 0.05),  # a loop and its pool
+        ({1: Thread(1.001, 1.3)}, {}, 0.0, 0.001, 0.025),  # a thread beside it cannot hide a wait
+        ({}, {3: Thread(0.0, 0.04)}, 0.0, 0.0, 0.04),
+        ({}, {}, 0.0, 0.15, 0.4),  # threads that have ended, on a busy machine
+        ({}, {}, 0.6, 0.15, 0.0),  # and on an idle one
+    ],
+)
+def test_waiting_for_a_core_is_no_wait_but_cannot_hide_one(theirs, ours, idle, spent, delay):
+    before = RunQueues({1: Thread(1.0, 1.0)}, {}, 0.0)
+    assert delay_between(before, RunQueues(theirs, ours, idle), spent, 0.4) == pytest.approx(delay)
+
+
+def test_a_process_that_has_ended_has_no_threads():
+    assert os.getpid() in our_processes([2**30])
+    assert run_queues([2**30], []).theirs == {}
+
+
+@pytest.mark.parametrize(
+    ("is_read", "part", "name", "group"),
+    [
+        (False, "field", "user[password]", "logins and sign-ups"),
+        (False, "field", "password1", "logins and sign-ups"),
+        (False, "field", "title", "other writes"),
+        (True, "login", "password", "reads"),  # basic authentication comes with every request
+    ],
+)
+def test_a_request_that_sends_a_password_is_a_login(is_read, part, name, group):
+    step = SimpleNamespace(is_read=is_read, slots=[SimpleNamespace(part=part, name=name)])
+    assert group_of(step) == group
+
+
+def test_logins_are_rare_however_often_the_journey_logs_in():
+    groups = {"login": "logins and sign-ups", "add": "other writes", "list": "reads", "show": "reads"}
+    mix = usual_mix({"login": 4, "add": 4, "list": 2, "show": 1}, groups)
+    assert [round(100 * mix[kind] / mix.total()) for kind in groups] == [1, 9, 60, 30]
 
 
 def warmed(cost, seconds):

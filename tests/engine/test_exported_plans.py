@@ -87,6 +87,13 @@ def test_it_says_where_the_file_is_not_the_plan(export, old, new, note):
     assert any(note in said for said in export(COMPOSE.replace(old, new), output="other").notes)
 
 
+def test_a_service_that_polyarch_leaves_out_does_not_start_if_it_could_reach_real_data(export):
+    Path("polyarch.yaml").write_text("services: {worker: null}")
+    made = export(COMPOSE.replace("command: work", "network_mode: host"))
+    assert "worker does not start, because it uses the host's network" in made.notes
+    assert "  worker:\n    deploy:\n      replicas: 0\n" in Path("out/plan.yaml").read_text()
+
+
 def test_an_obstacle_comes_first(export):
     made = export(choice=replace(surviving_choice(), obstacles=("logins live in one process",)))
     assert made.notes[0] == "first this must change: logins live in one process"

@@ -70,8 +70,8 @@ def test_choose_finds_the_cost_of_each_request_and_the_one_core_of_python(tmp_pa
     assert 60 < times["get-path-to-the-api-of-slow"] < 70
     assert 3 < times["get-quick"] < 9
     assert 45 < choice.one_process_per_s["web"] < 70
+    assert any("twice as many GET /a/long" in remark for remark in choice.remarks)
     assert "web: {cores: 1}" in (tmp_path / ".polyarch/application.yaml").read_text()
-    assert any("20 % of the journey's requests take" in remark for remark in choice.remarks)
 
 
 @pytest.mark.further

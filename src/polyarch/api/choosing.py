@@ -92,8 +92,8 @@ def choose(
     Given your own system, it measures one use of it, writes a description, chooses among the architectures
     that need no rewrite, and checks that the application works in the winner.  With ``survive="any"``, it
     ends with a real failover.  ``break_`` explains ``browse``, ``tests``, ``on`` and ``resend``.  ``mix``:
-    an access log with the shares of the requests.  ``time_limit``: the answer comes by then (30 minutes), and
-    names what is left ``unmeasured``.
+    an access log with the shares of the requests, or ``"journey"``; by default, reads are common and logins
+    are rare.  ``time_limit``: the answer comes by then (30 minutes), and names what is left ``unmeasured``.
     """
     with one_line():
         # A profile alone would put all processes on the machine that was measured.

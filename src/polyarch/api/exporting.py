@@ -5,9 +5,12 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any, Literal, cast
 
+from msgspec.structs import replace
+
 from polyarch.api.background import Progress, performed, reporting
 from polyarch.api.comparing import compare
 from polyarch.api.own_system import in_a_sandbox
+from polyarch.api.production import for_production
 from polyarch.core.job import Job
 from polyarch.core.system import Architecture
 from polyarch.diagnosis.findings.record import Diagnosis
@@ -53,7 +56,10 @@ def export(
         with one_line():
             asked = resolve.question(architecture, job, Conditions(on=where, duration=3.0), parameters)
             plan = Plan(asked, to, output, measured, force)
-        return _exported(plan, progress)
+        return with_notes(_exported(plan, progress))
+
+    def with_notes(made: Exported) -> Exported:
+        return replace(made, notes=(*made.notes, *left_out))
 
     with one_line():
         if on not in (None, "local", "docker"):
@@ -61,10 +67,11 @@ def export(
         name = resolve.without_settings(architecture) if isinstance(architecture, str | Path) else ""
         if on == "docker" and not is_compose_file(name):
             raise BadUse("--on docker measures a Compose file; for Docker's files, use --to compose")
+        parameters, left_out = for_production(name, parameters)
         if measured is not None and is_system(name) and is_a_choice(measured):
             described.cache_clear()
             own = OwnSystem(**settled(parameters, name, "docker"))
-            return export_choice(own, measured, to, output, force)
+            return with_notes(export_choice(own, measured, to, output, force))
         if measured is not None and is_compose_file(name):
             described.cache_clear()
             return exported(on or sandbox_of(measured))  # nothing runs, so no engine is needed

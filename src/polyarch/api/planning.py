@@ -20,14 +20,17 @@ from polyarch.api.applications import needs_of
 from polyarch.api.background import Progress, performed, reporting
 from polyarch.api.exploring import Exploring, wants_an_exploration
 from polyarch.api.own_system import in_a_sandbox
+from polyarch.api.production import for_production
 from polyarch.api.showing import Browse, Showing, until_enter
 from polyarch.api.writes import WriteTests
 from polyarch.choosing.applications.drafts import draft
 from polyarch.choosing.studies.plans import contestants
 from polyarch.core.redaction import redacted
 from polyarch.core.suggestions import remembering_options, shell_line, suggested
+from polyarch.diagnosis.capacity.connections import connection_limit
 from polyarch.diagnosis.capacity.costs import Measurement, mix_of, observed
 from polyarch.diagnosis.capacity.measuring import measure, to_be_measured
+from polyarch.diagnosis.capacity.traffic_mix import USUAL, groups_of, usual_mix
 from polyarch.diagnosis.checks.architectures.examination import ALL, MoveExamination, shown_copy
 from polyarch.diagnosis.checks.architectures.findings import some
 from polyarch.diagnosis.checks.architectures.move import all_moves
@@ -46,7 +49,9 @@ from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.checks import one_line
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.trial.spec import Question
+from polyarch.own_systems.description import Description
 from polyarch.own_systems.readers.detect import is_compose_file
+from polyarch.own_systems.readers.production import is_for_development
 from polyarch.own_systems.system import OwnSystem
 from polyarch.own_systems.workload.formats.har_and_logs import arrivals
 from polyarch.own_systems.workload.job import Requests
@@ -70,8 +75,10 @@ _OF_THE_CHOICE = (
 _STAND_IN = (
     "application: yours\nrate: 1\nrequests: {any: {steps: [web 1ms, write db 1ms, later worker 1ms]}}\n"
 )
-_COSTLY, _DOMINANT = 3, 1 / 3
-"""Requests that cost so many times the mean are named, if their share of the time can change the size."""
+_JOURNEY = "journey"
+"""The value of ``--mix`` that takes the shares of the requests as they were shown."""
+_USABLE = 0.9
+"""The share of a database's connections that the servers may take."""
 _ASSUMED = (
     "The data was tiny, so real queries may cost far more.",
     "Caches in the programs were warm, even for a person's first request.",
@@ -157,9 +164,11 @@ def plan(
     others = {name: value for name, value in parameters.items() if name not in own}
     if use.resend:
         own["resend"] = use.resend
+    log = None if use.mix == _JOURNEY else use.mix
     with one_line():
-        logged = Counter(f"{line.method} {line.target}" for _, line in (arrivals(use.mix) if use.mix else ()))
-    if use.mix and not logged:
+        logged = Counter(f"{line.method} {line.target}" for _, line in (arrivals(log) if log else ()))
+        own, left_out = for_production(target, own)
+    if log and not logged:
         raise BadUse(f"--mix: {use.mix} has no line of an access log")
 
     def work(chosen: dict[str, Any]) -> Choice:
@@ -187,7 +196,7 @@ def plan(
                 clock.allow(_LEARNING)
                 is_learned = copy.learn()
                 measured = _measured(copy, clock, can_repeat=is_learned or clock.is_over)
-                file, doubts, effort = _describe(copy, measured, rate, logged)
+                file, doubts, effort = _describe(copy, measured, rate, logged, assumes=not use.mix)
                 styles, fixed = _without_a_rewrite(file, architectures)
                 choice = chooser(file, styles, {**fixed, **others}, clock.deadline(_SEARCHING))
                 wanted = demands_of(choice.best) if choice.best else {}
@@ -205,9 +214,9 @@ def plan(
                 unmeasured.append(f"whether it works with {several(unknown)}")
             again = suggested("choose", file, only=(*_OF_THE_CHOICE, *others))
             remarks = [f"{_ASSUMED[0]} Edit the description, and run: {again}", *doubts]
-            if explored:
-                remarks.append("The requests were explored, so their mix is a guess. Give yours with --mix.")
-                remarks += [f"The journey is incomplete: {explored.advice}."] if explored.advice else []
+            remarks += [*(f"{note[0].upper()}{note[1:]}." for note in left_out), *_pools(choice)]
+            if explored and explored.advice:
+                remarks.append(f"The journey is incomplete: {explored.advice}.")
             if untried:
                 remarks.insert(0, f"The loss of a machine was only simulated, because {untried}.")
             if not (choice.best and is_compose_file(target)):
@@ -267,7 +276,7 @@ def _measured(copy: MoveExamination, clock: _Clock, *, can_repeat: bool) -> Meas
 
 
 def _describe(
-    copy: MoveExamination, measured: Measurement, rate: float, logged: Counter[str]
+    copy: MoveExamination, measured: Measurement, rate: float, logged: Counter[str], *, assumes: bool
 ) -> tuple[Path, list[str], Effort]:
     """The new file, the doubts for the answer, and the cost of an average request."""
     mix = (
@@ -275,14 +284,22 @@ def _describe(
     )
     if not mix:
         raise BadUse("--mix: the journey has none of the requests in this log")
+    if assumes:
+        mix = usual_mix(mix, groups_of(measured))
     stores, workers = copy.visitor.stores.names, copy.lab.workers
     requests = [
         observed(redacted(n), weight, measured.costs[n], stores, workers) for n, weight in mix.items()
     ]
-    doubts = [*_doubts(measured, mix, logged, copy.trial.elsewhere.percent or 0.0)]
+    description = copy.subject.description
+    doubts = [
+        *(_about_the_mix(measured, mix, rate) if assumes else ()),
+        *_production(description),
+        *_doubts(measured, mix, logged, copy.trial.elsewhere.percent or 0.0),
+    ]
     memory = ", ".join(f"{service} {size:.0f} MB" for service, size in measured.memory_mb.items())
     notes = [
-        f"Measured by polyarch choose. The mix is that of the {'log' if logged else 'journey'}.",
+        "Measured by polyarch choose."
+        + ("" if assumes else f" The mix is that of the {'log' if logged else 'journey'}."),
         *_ASSUMED,
         *(
             f"{name} computed its costliest read on only one core. With more processes, raise its cores."
@@ -292,13 +309,20 @@ def _describe(
         *(redacted(f"The time limit left unmeasured: {what}.") for what in measured.unmeasured),
         f"Add the memory of your code to each machine: {memory}.",
     ]
-    description = copy.subject.description
     file = _unused(private_folder(Path(description.root)), "application", ".yaml")
     seconds = {service: measured.mean(service, mix) for service in measured.memory_mb}
     alone = {name: measured.in_one_process(name, mix) for name in measured.on_one_core}
     modules = {name: {"cores": round(seconds[name] / held, 2)} for name, held in alone.items() if held}
     keys = {lock.data: lock.rows for cost in measured.costs.values() if (lock := cost.lock) and lock.rows}
-    text = draft(description.name, requests, notes, wanted_rate=rate, modules=modules, keys=keys)
+    text = draft(
+        description.name,
+        requests,
+        notes,
+        wanted_rate=rate,
+        modules=modules,
+        keys=keys,
+        max_connections=connection_limit(copy),
+    )
     write_file(file, text, outputs.NEW)
     return file, doubts, Effort(sum(seconds.values()), alone)
 
@@ -323,26 +347,53 @@ def _doubts(measured: Measurement, mix: Counter[str], logged: Counter[str], busy
         yield redacted(
             f"These work once after each start, so their times may be too long: {some(measured.cold)}."
         )
-    if not logged:
-        yield from _dominant(measured, mix)
     if logged.total() > mix.total():
         yield f"The journey lacks {percent(1 - mix.total() / logged.total())} of the log's requests."
     if busy > BUSY:
         yield f"Other programs used {busy:.0f} % of the processors, so the times may be too long."
 
 
-def _dominant(measured: Measurement, mix: Counter[str]) -> Iterator[str]:
-    """One use logs in far more often than real traffic does, and hashing a password is slow."""
-    times = {name: n * sum(map(measured.costs[name].mean, measured.memory_mb)) for name, n in mix.items()}
-    mean = sum(times.values()) / mix.total()
-    if costly := [name for name, n in mix.items() if times[name] > _COSTLY * mean * n]:
-        requests = sum(mix[name] for name in costly) / mix.total()
-        time = sum(times[name] for name in costly) / sum(times.values())
-        if time > _DOMINANT:
-            yield redacted(
-                f"{percent(requests)} of the journey's requests take {percent(time)} of the processor time: "
-                f"{some(costly)}. If real users send fewer, give an access log with --mix."
-            )
+def _about_the_mix(measured: Measurement, mix: Counter[str], rate: float) -> Iterator[str]:
+    """The assumed mix, and how far the plan depends on it."""
+
+    def cores(weights: Counter[str]) -> str:
+        busy = rate * sum(measured.mean(service, weights) for service in measured.memory_mb)
+        return f"{float(f'{busy:.2g}'):,g}"
+
+    groups, shares = groups_of(measured), Counter[str]()
+    for kind, weight in mix.items():
+        shares[groups[kind]] += weight
+    if len(mix) == 1:
+        return
+    assumed = several(f"{percent(shares[group] / mix.total())} {group}" for group in USUAL if shares[group])
+    costliest = max(mix, key=lambda kind: sum(map(measured.costs[kind].mean, measured.memory_mb)))
+    shown = Counter({kind: measured.counts[kind] for kind in mix})
+    others = [f"{cores(shown)} with the mix of your journey"] if len(shares) > 1 else []
+    others.append(f"{cores(mix + Counter({costliest: mix[costliest]}))} with twice as many {costliest}")
+    yield redacted(
+        f"The traffic is assumed to be {assumed}, which keeps {cores(mix)} cores busy. It would be "
+        f"{', and '.join(others)}. Give an access log with --mix."
+    )
+
+
+def _pools(choice: Choice) -> Iterator[str]:
+    """One use cannot show how many connections a pool may open."""
+    best = choice.best
+    if not (best and best.database) or best.parameters.get("pooler"):
+        return
+    machines = sum(role.machines for role in best.roles.values() if role.kind in ("server", "consumer"))
+    if machines > 1:
+        limit = best.database.max_connections
+        yield (
+            f"The database accepts {limit:,} connections, so the pools of all processes on one server may "
+            f"open at most {int(_USABLE * limit / machines):,} together."
+        )
+
+
+def _production(description: Description) -> Iterator[str]:
+    programs = (service for service in description.services if not service.what)
+    if names := [service.name for service in programs if is_for_development(service.command)]:
+        yield f"The command of {several(names)} looks like a development server, which may be much slower."
 
 
 def _unused(folder: Path, stem: str, suffix: str) -> Path:

@@ -77,7 +77,10 @@ class Use:
         False
     )
     tests: Annotated[str | None, Option(help="Measure what this command sends to $POLYARCH_URL.")] = None
-    mix: Annotated[str | None, Option(help="An access log with the shares of the requests.")] = None
+    mix: Annotated[
+        str | None,
+        Option(help="An access log with the shares of the requests, or journey for those that were shown."),
+    ] = None
     on: Annotated[Literal["local", "docker"] | None, Option(help="Where the private copy runs.")] = None
     resend: options.Resend = False
     time_limit: Annotated[

@@ -37,6 +37,7 @@ def draft(
     wanted_rate: float | None = None,
     modules: Mapping[str, Mapping[str, float]] = {},
     keys: Mapping[str, int] = {},
+    max_connections: int | None = None,
 ) -> str:
     """The YAML text.  ``notes`` become comments; ``modules``: the limits of services; ``keys``: the
     rows of tables."""
@@ -78,8 +79,12 @@ def draft(
         lines.append("modules:")
         for module, limits in limited.items():
             lines.append(f"  {module}: {{{', '.join(f'{key}: {count:g}' for key, count in limits.items())}}}")
+    machine = []
     if any("cores" in limits for limits in limited.values()):
-        lines.append(f"machine: {{cores: {[1, *SIZES]}}}  # small servers suit a program that uses one core")
+        machine.append(f"  cores: {[1, *SIZES]}  # small servers suit a program that uses one core")
+    if max_connections:
+        machine.append(f"  max_connections: {max_connections}  # as your database is set up")
+    lines += ["machine:", *machine] if machine else []
     written = {step.subject for kind in kinds.values() for step in kind.all_steps if step.action == "write"}
     if tables := [f"  {names[name]}: {{keys: {rows}}}" for name, rows in keys.items() if name in written]:
         lines += ["data:", *tables]

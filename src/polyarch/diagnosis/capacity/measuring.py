@@ -23,7 +23,7 @@ from polyarch.diagnosis.capacity.compilers import Compilers, compiled_between, c
 from polyarch.diagnosis.capacity.costs import Cost, Measurement, Timing
 from polyarch.diagnosis.capacity.limits.loading import thread_times
 from polyarch.diagnosis.capacity.locks import NOTABLE, Lock, longest_lock
-from polyarch.diagnosis.capacity.run_queue import delay_between, delays
+from polyarch.diagnosis.capacity.run_queue import delay_between, our_processes, run_queues
 from polyarch.diagnosis.capacity.warming import until_compiled, warm_up
 from polyarch.diagnosis.checks.architectures.examination import MoveExamination
 from polyarch.diagnosis.checks.architectures.findings import some
@@ -282,13 +282,14 @@ class _Rounds:
             if must_write:
                 await awaited(changes.read())
             before = await self._counters()
-            pids = {process: usage.pids for process, usage in before.used.items()}
-            queued_before, began = delays(pids), time.monotonic()
+            pids = [pid for usage in before.used.values() for pid in usage.pids]
+            ours = our_processes(pids)
+            queued_before, began = run_queues(pids, ours), time.monotonic()
             response = await self.send(step)
-            elapsed, queued = time.monotonic() - began, delays(pids)
+            elapsed, queued = time.monotonic() - began, run_queues(pids, ours)
             await x.sleep(_ENDING + self.late(step))
             spent = await self._spent_since(before)
-            elapsed -= delay_between(queued_before, queued, sum(spent.values()))
+            elapsed -= delay_between(queued_before, queued, sum(spent.values()), elapsed)
             written = await awaited(changes.read()) if must_write else []
             if response is not None and (written or not must_write):
                 samples[route_of(step.name)].append(Timing(spent, elapsed, wire_bytes(response)))

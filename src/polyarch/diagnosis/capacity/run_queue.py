@@ -1,34 +1,70 @@
-"""The time for which a system's threads have waited for a core, which other programs on this machine cause.
+"""The time for which a request has waited for a core, which other programs on this machine cause.
 
 Only Linux counts it, and only for threads that still exist."""
 
 from __future__ import annotations
 
 import contextlib
+import os
 from collections.abc import Iterable, Mapping
 from pathlib import Path
+from typing import NamedTuple
 
-Delays = dict[str, dict[Path, float]]
-"""By process of a service, the seconds of each thread."""
-_MOST = 5.0
-"""Times the processor time.  A longer delay is taken for that of a thread beside the request."""
+import psutil
+
+_MOST, _TURNS = 5.0, 0.02
+"""A request waits at most so many times its processor time, and so many seconds for its first turns in each
+process.  A longer delay is taken for that of a thread beside the request."""
 
 
-def delays(pids: Mapping[str, Iterable[int]]) -> Delays:
+class Thread(NamedTuple):
+    """Its seconds so far."""
+
+    ran: float = 0.0
+    queued: float = 0.0
+
+
+class RunQueues(NamedTuple):
+    """The counters at one moment."""
+
+    theirs: Mapping[Path, Thread]
+    """The threads of the services."""
+    ours: Mapping[Path, Thread]
+    """Those of Polyarch's client and relays."""
+    idle: float
+    """The idle seconds of all cores together."""
+
+
+def our_processes(theirs: Iterable[int]) -> set[int]:
+    """Those of Polyarch that carry the requests to these."""
+    return {os.getpid(), *(child.pid for child in psutil.Process().children(recursive=True))} - set(theirs)
+
+
+def run_queues(theirs: Iterable[int], ours: Iterable[int]) -> RunQueues:
     """The counters of these processes."""
-    found: Delays = {name: {} for name in pids}
-    for name, own in pids.items():
-        for pid in own:
+    return RunQueues(_threads(theirs), _threads(ours), psutil.cpu_times().idle)
+
+
+def _threads(pids: Iterable[int]) -> dict[Path, Thread]:
+    found = {}
+    for pid in pids:
+        for file in Path(f"/proc/{pid}/task").glob("*/schedstat"):
             with contextlib.suppress(OSError):  # it has ended
-                for file in Path(f"/proc/{pid}/task").glob("*/schedstat"):
-                    found[name][file] = int(file.read_text().split()[1]) / 1e9
+                ran, queued, _ = file.read_text().split()
+                found[file] = Thread(int(ran) / 1e9, int(queued) / 1e9)
     return found
 
 
-def delay_between(before: Delays, after: Delays, core_seconds: float) -> float:
-    """That of one request, which is taken to pass through the most delayed thread of each process."""
-    longest = (
-        max((seconds - before[name].get(thread, 0.0) for thread, seconds in threads.items()), default=0.0)
-        for name, threads in after.items()
-    )
-    return min(sum(longest), _MOST * core_seconds)
+def delay_between(before: RunQueues, after: RunQueues, core_seconds: float, elapsed: float) -> float:
+    """That of one request, which may pass through several threads, such as an event loop and a pool.
+
+    Threads that have ended, such as those of a password hash, may have waited whenever no core was idle."""
+    theirs, ours = _added(before.theirs, after.theirs), _added(before.ours, after.ours)
+    crowded = max(0.0, elapsed - (after.idle - before.idle))
+    unseen = min(crowded, _MOST * max(0.0, core_seconds - theirs.ran))
+    return ours.queued + min(theirs.queued + unseen, _MOST * core_seconds + _TURNS)
+
+
+def _added(before: Mapping[Path, Thread], after: Mapping[Path, Thread]) -> Thread:
+    pairs = [(before.get(file, Thread()), now) for file, now in after.items()]
+    return Thread(sum(b.ran - a.ran for a, b in pairs), sum(b.queued - a.queued for a, b in pairs))

@@ -123,16 +123,21 @@ class PlanManifests:
 
     def _separate(self, name: str, told: Map) -> None:
         """Take from a service whatever it would share with the user's own containers."""
-        container = {**told, "volumes": [*told.map("volumes").values()]}
-        for hazard in hazards_in(container, (self.description.root, "")):
-            if hazard.kind not in (*self.allowed, *_HARMLESS):
-                remedy = f"consent with --allow {hazard.kind}" if hazard.kind else "remove that field"
-                raise ValueError(
-                    f"{told.at(hazard.field)}: {name} {hazard.what}, so the plan could reach your real "
-                    f"data: {remedy}"
-                )
         shared = "container_name", "ports", "external_links"
         fields: dict[str, Any] = {field: _Reset() for field in shared if field in told}
+        container = {**told, "volumes": [*told.map("volumes").values()]}
+        for hazard in hazards_in(container, (self.description.root, "")):
+            if hazard.kind in (*self.allowed, *_HARMLESS):
+                continue
+            if not self._is_needed(name):
+                fields["deploy"] = {"replicas": 0}
+                self.notes.append(f"{name} does not start, because it {hazard.what}")
+                break
+            remedy = f"consent with --allow {hazard.kind}" if hazard.kind else "remove that field"
+            raise ValueError(
+                f"{told.at(hazard.field)}: {name} {hazard.what}, so the plan could reach your real data: "
+                f"{remedy}"
+            )
         if (alias := told.get("container_name")) and not told.get("network_mode"):
             networks = told.map("networks") or ["default"]
             fields["networks"] = {str(network): {"aliases": [literal(alias)]} for network in networks}
@@ -143,6 +148,12 @@ class PlanManifests:
         if self.data.needs_the_copier(name):
             fields["depends_on"] = {COPIER: {"condition": "service_completed_successfully"}}
         self.services[str(name)] = fields
+
+    def _is_needed(self, name: str) -> bool:
+        """Whether it runs in Polyarch's own copy of the system, or a service that does depends on it."""
+        running = [service.declared_as for service in self.description.services]
+        declared = self.told.map("services")
+        return name in running or any(name in declared.map(other).map("depends_on") for other in running)
 
     def _replace_resources(self) -> None:
         for name, told in self.told.map("volumes").items():
@@ -267,6 +278,8 @@ class PlanManifests:
         if any(role.autoscaler for role in self.roles.values()):
             yield "Compose has no autoscaler, so it runs all servers of the peak"
         left = [role_in_words(name) for name, role in self.roles.items() if role.kind not in _EXPORTED]
+        if self.choice.best and self.choice.best.parameters.get("pooler"):
+            left.append("the connection pooler")
         if left:
             yield f"these parts of the plan are left out: {several(left)}"
         yield from self.data.notes()

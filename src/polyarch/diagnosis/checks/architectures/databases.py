@@ -92,7 +92,7 @@ async def attached_pair(known: Unchanged, stores: Stores) -> AsyncIterator[Pair]
 
 async def _by_role(known: Unchanged, stores: Stores) -> tuple[list[Database], list[Database]]:
     """The journey's primaries, of which there is at least one, and its standbys."""
-    used = await _used(known, stores, _STANDBYS, "PostgreSQL, MySQL or MariaDB")
+    used = await used_databases(known, stores, _STANDBYS, "PostgreSQL, MySQL or MariaDB")
     followers = [database for database in used if await _STANDBYS[database.service.what].follows(database)]
     if not (primaries := [database for database in used if database not in followers]):
         raise CannotTry(f"the journey uses only the standby {used[0].service.name}")
@@ -105,7 +105,7 @@ async def attached_poolers(known: Unchanged, mode: Mode, stores: Stores) -> Asyn
     async with _trying() as stack:
         running = [
             await stack.enter_async_context(pooler(database, _programs(stores), mode))
-            for database in await _used(known, stores, [POSTGRESQL], POSTGRESQL)
+            for database in await used_databases(known, stores, [POSTGRESQL], POSTGRESQL)
             if not await PostgreSqlStandby.follows(database)
         ]
         if not running:
@@ -129,7 +129,9 @@ def _programs(stores: Stores) -> list[str]:
     return [name for name in subject.programs if not subject.services[service_of(name)].what]
 
 
-async def _used(known: Unchanged, stores: Stores, products: Collection[str], called: str) -> list[Database]:
+async def used_databases(
+    known: Unchanged, stores: Stores, products: Collection[str], called: str
+) -> list[Database]:
     """The one with the most calls comes first."""
     subject = stores.subject
     if not (names := [name for name in stores.names if subject.services[name].what in products]):
