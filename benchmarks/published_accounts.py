@@ -1,4 +1,4 @@
-"""The answers of ``polyarch choose`` for ten published accounts of real systems, in ``accounts/``.
+"""The answers of ``polyarch choose`` for fifteen published accounts of real systems, in ``accounts/``.
 
 Each description begins with the real design, the published figures and the assumptions.  The sources and the
 comparison are in ``accounts/README.md``.

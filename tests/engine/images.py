@@ -178,10 +178,7 @@ def make_for_exports(client):
     if client.images("nats:2.11"):
         return
     python, packages = os.path.realpath(sys.executable), sysconfig.get_path("purelib")
-    names = (
-        "asyncpg cffi cryptography httptools msgspec nats-py pip psutil pycparser pynacl "
-        "uvloop wasmtime"
-    )
+    names = "asyncpg cffi cryptography httptools msgspec nats-py pip psutil pycparser pynacl uvloop wasmtime"
     names = " ".join(
         [names, *filter(is_compiled, [*OF_THE_HUB.distributions, *libraries_of(["redis"]).distributions])]
     )  # for the hub, and for a store's clients

@@ -49,7 +49,8 @@ def _long_work(choice: Choice, best: Sized) -> Iterator[str]:
 
 def _cold_starts(best: Sized) -> Iterator[str]:
     if best.cold_share:
-        yield f"The latency counts cold starts for {percent(best.cold_share)} of the peak's requests."
+        share = percent(best.cold_share) if best.cold_share >= 0.01 else "under 1 %"
+        yield f"The latency counts cold starts for {share} of the peak's requests."
     if (best.instances or 0) >= _MANY_INSTANCES:
         said = f"About {best.instances:,} functions run at once, so check your provider's concurrency quota."
         if best.cold_share is None:
