@@ -152,6 +152,7 @@ def test_the_page_opens_with_the_table_and_escapes_and_masks_the_rest():
     race = replace(RACE, story=story, other=text, rows=(ChangedRow(text, text, text),))
     page = replace(FOUND, findings=(race,))._repr_html_().partition("</style>")[2]
     assert page.index('href="#finding-1">FOUND') < page.index('class="answer"') < page.index("timeline lanes")
+    assert "race: wrong after an overlap" in page
     assert page.count(" open>") == 1
     assert "&lt;i&gt;password" in page
     assert "<i>" not in page

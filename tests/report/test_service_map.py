@@ -1,12 +1,13 @@
 """The map at the top of a report on a user's own system."""
 
+import re
 import xml.dom.minidom
 
 import msgspec
 import pytest
 
 import polyarch as pa
-from polyarch.diagnosis.findings.record import KINDS, Diagnosis, Finding, Part
+from polyarch.diagnosis.findings.record import KINDS, Diagnosis, Finding, Moved, Part
 from polyarch.diagnosis.oracle.usual.costs import Call, RequestCost, Step
 from polyarch.diagnosis.oracle.usual.reach import Proof
 from polyarch.experiment.results.run import BlastRadius
@@ -100,3 +101,18 @@ def test_an_outside_host_is_drawn_with_any_kind_of_finding(found, kind):
     web = msgspec.structs.replace(found.parts[0], calls=("pay.test",))
     found = msgspec.structs.replace(found, parts=(web,), findings=(finding(kind, "pay.test", "web"),))
     assert "<title>pay.test: " in service_map(found, outcome).svg
+
+
+def test_the_page_has_the_projects_name_and_leads_from_each_service_to_its_finding(found):
+    page = diagnosis_elements(msgspec.structs.replace(found, project="<shop>"))
+    assert "<h1>&lt;shop&gt;: what breaks it</h1>" in page
+    (number,) = re.findall(r'<a href="#finding-(\d)"><g><title>db: ', page)
+    assert f'<summary>{number}. <span class="bad">lost (error)' in page
+
+
+def test_the_table_of_architectures_has_a_legend_and_leads_to_the_findings(found):
+    moves = Moved(name="replicas", works="no", because="why"), Moved(name="cdn", works="yes", because="")
+    broken = msgspec.structs.replace(finding("lost", "db"), move="replicas")
+    page = diagnosis_elements(msgspec.structs.replace(found, moves=moves, findings=(broken,)))
+    assert '<a href="#finding-1">NO</a>' in page
+    assert "yes: the journey works there; NO: it does not work." in page

@@ -28,7 +28,7 @@ from polyarch.report.deploy.plan import Exported
 from polyarch.report.document import Document
 from polyarch.report.exporting import exported_document
 from polyarch.report.own_system.diagnosis import costs_document, diagnosis_document, diagnosis_lines
-from polyarch.report.own_system.page import diagnosis_elements
+from polyarch.report.own_system.page import diagnosis_elements, page_title
 from polyarch.report.own_system.writes import writes_lines
 from polyarch.report.page import elements, framed, write_page
 from polyarch.report.predicting import profile_document, traced_document
@@ -75,7 +75,7 @@ def _(record: Diagnosis, width: int, full: bool = False) -> Iterable[RenderableT
 
 @write.register
 def _(record: Diagnosis, folder: Path) -> Path:
-    return write_page(document(record), record, folder, content=diagnosis_elements(record))
+    return write_page(Document(title=page_title(record)), record, folder, content=diagnosis_elements(record))
 
 
 @page.register

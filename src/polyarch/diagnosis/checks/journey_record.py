@@ -37,6 +37,7 @@ def record_of_the_journey(lab: JourneyLab, scope: Scope, in_the_table: Collectio
     unreached = [] if scope.pair else _unreached(lab)
     return Diagnosis(
         system=question.called,
+        project=subject.description.name,
         front=subject.system.front_service,
         requests=(),
         parts=tuple(_part(subject, name) for name in subject.parts),

@@ -267,6 +267,8 @@ class Diagnosis(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
 
     system: str
     """Its file."""
+    project: str = ""
+    """Its name; empty in records of earlier releases."""
     front: str
     """The service that users call."""
     sentences: tuple[str, ...] = ()

@@ -128,6 +128,7 @@ class Summary:
         judged = [seen for seen in self.observed if (seen.part, seen.way) not in self.caveats.spoilt]
         return Diagnosis(
             system=q.called,
+            project=subject.description.name,
             front=usual.members[0],
             requests=tuple(usual.costs),
             parts=tuple(self.part(name, name in exercised) for name in subject.parts),

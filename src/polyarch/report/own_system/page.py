@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from html import escape
 
 from polyarch.diagnosis.findings.record import OF_WRITES, Diagnosis, Finding, Location, Moment
 from polyarch.report.document import Cell, Grid
-from polyarch.report.own_system.diagnosis import diagnosis_document
+from polyarch.report.own_system.diagnosis import diagnosis_document, outcome
 from polyarch.report.own_system.findings import also_seen, by_cause, is_mild, label_of, subject_of, title_of
 from polyarch.report.own_system.moves import limit_sentences, moves_grid
 from polyarch.report.own_system.reach import reach_sentences, unreached_sentences
 from polyarch.report.own_system.sequence_diagram import sequence_diagram
-from polyarch.report.own_system.service_map import map_of_calls
+from polyarch.report.own_system.service_map import map_of_calls, service_map
 from polyarch.report.own_system.services import service_sentences
 from polyarch.report.own_system.writes import (
+    COLUMN_KEY,
+    column_of,
     gap_sentences,
     kinds_sentences,
     repair_sentences,
@@ -25,20 +27,41 @@ from polyarch.report.page import folded, grid_element, picture_element, table_el
 
 _WITHOUT_OUTAGES = "The table covers races and faults at single calls, but no outages."
 _NOVELTY = {True: " NEW", False: " (accepted)", None: ""}
+_OF_REQUESTS = {
+    "FOUND": "an error",
+    "warn": "a warning",
+    "again": "sent twice, it does its work twice, which may be intended",
+    "ok": "the experiments showed nothing of this kind",
+    "?": "neither shown nor ruled out",
+    "-": "left out by your options",
+}
+_OF_MOVES = {
+    "yes": "the journey works there",
+    "if": "it works under the condition beside it",
+    "NO": "it does not work",
+    "?": "neither shown nor ruled out",
+    "-": "not tried",
+}
 _OPEN = 4
 """Findings that are unfolded at first.  Each takes about half a screen."""
+
+
+def page_title(found: Diagnosis) -> str:
+    """The names of Compose files are all alike, so the project's comes first."""
+    return f"{found.project or found.system}: what breaks it"
 
 
 def diagnosis_elements(found: Diagnosis) -> str:
     """Without any write, the map of the services takes the place of the table."""
     document, groups, requests = diagnosis_document(found), by_cause(found), requests_grid(found)
     drawing, gaps = "", _paragraphs(gap_sentences(found))
-    if document.opening and not found.only_writes:
-        drawing = f'<section class="opening">{picture_element(document.opening)}</section>'
+    if not found.only_writes and (services := service_map(found, outcome, groups)):
+        drawing = f'<section class="opening">{picture_element(services)}</section>'
     observed = map_of_calls(found, groups) if found.only_writes else None
+    file = _paragraphs([found.system] if found.project else [])
     parts = [
-        f"<header><h1>{escape(document.title)}</h1></header>",
-        table_element(moves_grid(found)) if found.moves else "",
+        f"<header><h1>{escape(page_title(found))}</h1>{file}</header>",
+        _moves(found, groups) if found.moves else "",
         _requests(requests, groups) if requests.rows else drawing,
         _paragraphs([_WITHOUT_OUTAGES] if requests.rows and found.experiments else [], "quiet"),
         f'<p class="answer">{escape(" ".join(document.answer))}</p>',
@@ -72,10 +95,10 @@ def _paragraphs(texts: Iterable[str], tone: str = "plain") -> str:
 
 
 def _requests(grid: Grid, groups: Sequence[Sequence[Finding]]) -> str:
-    """Each FOUND is a link to its finding."""
+    """Each error and each warning is a link to its finding."""
     numbers: dict[tuple[object, str], int] = {}
     for number, group in enumerate(groups, 1):
-        for place in ((name, one.kind) for one in group for name in (one.request, one.other)):
+        for place in ((name, column_of(one)) for one in group for name in (one.request, one.other)):
             numbers.setdefault(place, number)
     rows = []
     for request, *cells in grid.rows:
@@ -88,7 +111,27 @@ def _requests(grid: Grid, groups: Sequence[Sequence[Finding]]) -> str:
                 text = '<a href="#untested">?</a>'
             made += f'<td class="{cell.tone}">{text}</td>'
         rows.append(made)
-    return _table("requests", grid.names, rows)
+    return _table("requests", grid.names, rows) + _legend(grid, _OF_REQUESTS, f"{COLUMN_KEY}.")
+
+
+def _moves(found: Diagnosis, groups: Sequence[Sequence[Finding]]) -> str:
+    """Each verdict with a finding is a link to the first one."""
+    grid, rows = moves_grid(found), []
+    for move, (name, cell, because) in zip(found.moves, grid.rows):
+        assert isinstance(cell, Cell)
+        own = (n for n, group in enumerate(groups, 1) if any(one.move == move.name for one in group))
+        text = f'<a href="#finding-{link}">{cell.text}</a>' if (link := next(own, None)) else cell.text
+        rows.append(
+            f'<td>{escape(str(name))}</td><td class="{cell.tone}">{text}</td><td>{escape(str(because))}</td>'
+        )
+    return _table("moves", grid.names, rows) + _legend(grid, _OF_MOVES)
+
+
+def _legend(grid: Grid, meanings: Mapping[str, str], *more: str) -> str:
+    """The meanings of the words that a table has."""
+    used = {cell.text for row in grid.rows for cell in row if isinstance(cell, Cell)}
+    words = "; ".join(f"{word}: {meaning}" for word, meaning in meanings.items() if word in used)
+    return f'<p class="legend"><small>{"<br>".join(map(escape, (*more, f"{words}.")))}</small></p>'
 
 
 def _table(style: str, names: Iterable[str], rows: Iterable[str]) -> str:
@@ -104,8 +147,9 @@ def _finding(number: int, group: Sequence[Finding]) -> str:
     first = group[0]
     is_open = number == 1 or (number <= _OPEN and first.surprises and first.severity == "error")
     tone = "quiet" if is_mild(first) or first.new is False else "bad"
+    error = " (error)" if first.severity == "error" else ""
     summary = (
-        f'<span class="{tone}">{label_of(first)}{_NOVELTY[first.new]}</span> '
+        f'{number}. <span class="{tone}">{label_of(first)}{error}{_NOVELTY[first.new]}</span> '
         f"{escape(title_of(first))} <code>{escape(subject_of(first))}</code>"
     )
     others = "".join(_paragraphs([one.evidence]) + _command(one.repeat) for one in group[1:])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from html import escape
 
 from polyarch.diagnosis.findings.record import Hop
 from polyarch.report.charts import drawing, text
@@ -27,7 +28,16 @@ def sequence_diagram(hops: Sequence[Hop]) -> Picture:
         marks += _arrow(hop, places, _TOP + _DOWN * number)
     said = "; ".join(f"{hop.source or 'user'} to {hop.target or 'user'}: {_label(hop)}" for hop in hops)
     svg = drawing("The calls of this experiment", said, (len(places) + 0.5) * _ACROSS, height, marks)
-    return Picture("", "The calls of this experiment, without the reads of stores.", svg, wide=True)
+    steps = "".join(map(_step, hops))
+    both = f'<div class="not-on-phones">{svg}</div><ol class="on-phones timeline">{steps}</ol>'
+    return Picture("", "The calls of this experiment, without the reads of stores.", both, wide=True)
+
+
+def _step(hop: Hop) -> str:
+    """A phone has no room for lifelines side by side."""
+    ends = f"{hop.source or 'user'} → {hop.target or 'user'}" if hop.source or hop.target else "…"
+    tone = ' class="bad"' if hop.fate else ""
+    return f"<li><small>{escape(ends)}</small><span{tone}>{escape(_label(hop))}</span></li>"
 
 
 def _label(hop: Hop) -> str:

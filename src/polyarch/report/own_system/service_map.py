@@ -48,6 +48,9 @@ class State(NamedTuple):
     """A kind of finding, ``fine`` or ``unknown``."""
     words: str
     evidence: str = ""
+    finding: Finding | None = None
+    link: int = 0
+    """The number of that finding on the page."""
 
 
 Numbers = Mapping[tuple[str, str], Sequence[int]]
@@ -62,7 +65,7 @@ def state_of(part: Part, found: Diagnosis, judge: Judge) -> State:
     own = [one for one in found.findings or () if part.name in (one.part, one.service)]
     if own:
         worst = min(own, key=lambda one: (one.rank[0], one.part != part.name, one.rank))
-        return State(worst.kind, _words(worst, part.name), worst.evidence)
+        return State(worst.kind, _words(worst, part.name), worst.evidence, worst)
     if part.exercised is False:
         return State("unknown", "not exercised")
     cells = [judge(card, found) for card in found.experiments if card.role == part.name]
@@ -97,8 +100,9 @@ def calls(found: Diagnosis) -> Wiring:
     return wires
 
 
-def service_map(found: Diagnosis, judge: Judge) -> Picture | None:
-    """Callers to the left of what they call; services without any calls in rows below."""
+def service_map(found: Diagnosis, judge: Judge, groups: Sequence[Sequence[Finding]] = ()) -> Picture | None:
+    """Callers to the left of what they call; services without any calls in rows below.  ``groups``: the
+    findings of the page, to which the services lead."""
     if not found.parts:
         return None
     outside = {name for part in found.parts for name in part.calls if "." in name} - {
@@ -107,6 +111,9 @@ def service_map(found: Diagnosis, judge: Judge) -> Picture | None:
     hosts = (Part(name=name, what="", processes=1, ports=(), start_s=0.0) for name in sorted(outside))
     found = replace(found, parts=(*found.parts, *hosts))
     states = {part.name: state_of(part, found, judge) for part in found.parts}
+    for name, state in states.items():
+        link = next((number for number, group in enumerate(groups, 1) if state.finding in group), 0)
+        states[name] = state._replace(link=link)
     return Picture(
         "", _KEY, _drawn("Services and their findings", calls(found), found.parts, states), wide=True
     )
@@ -190,7 +197,8 @@ def _drawn(
     marks.append(text(x + wiring.BOX - 8, y + 4, "users", "end", 'font-size="14"'))
     margin = min(x + wiring.BOX - 56, *(left - 6 for name, (left, _) in at.items() if name != _USERS))
     for part in parts:
-        marks += _box(part, states[part.name], *at[part.name])
+        box, link = "".join(_box(part, states[part.name], *at[part.name])), states[part.name].link
+        marks.append(f'<a href="#finding-{link}">{box}</a>' if link else box)
     marks += _badges(wires, at, numbers) if numbers else ()
     said = "; ".join(f"{name}: {state.words}" for name, state in states.items())
     marks = [f'<g transform="translate({-margin:g})">', *marks, "</g>"]

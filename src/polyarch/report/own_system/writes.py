@@ -36,7 +36,9 @@ _CELLS = {
 _OTHER_RISKS = {"repeated-mail": "twice", "half-repeat": "twice", "crash-at-call": "stuck"}
 """By cause, the kinds of the risks at a call that are not about half-done work."""
 _WORST_FIRST = ("found", "warning", "open")
-_COLUMNS = "race: wrong after an overlap; twice: done twice; partial: half done; lost: confirmed but missing"
+COLUMN_KEY = (
+    "race: wrong after an overlap; twice: done twice; partial: half done; lost: confirmed but missing"
+)
 
 
 class _Parts(NamedTuple):
@@ -66,14 +68,14 @@ def requests_grid(found: Diagnosis) -> Grid:
 def _cell(found: Diagnosis, request: str, kind: str) -> str:
     verdict = found.verdict(request, kind)
     about_it = (one for one in found.findings or () if request in (one.request, one.other))
-    own = [finding for finding in about_it if _column_of(finding) == kind]
+    own = [finding for finding in about_it if column_of(finding) == kind]
     are_mild = all(finding.severity == "warning" or finding.kind == "risk" for finding in own)
     if verdict in ("found", "ok") and own and are_mild:
         return "warning"
     return verdict
 
 
-def _column_of(finding: Finding) -> str:
+def column_of(finding: Finding) -> str:
     """A risk at a call is a milder form of damage, such as half-done work that a retry completes."""
     if finding.kind == "risk" and finding.call:
         return _OTHER_RISKS.get(finding.cause, "partial")
@@ -216,7 +218,7 @@ def _table_of_writes(grid: Grid, width: int, room: Room | None) -> Iterator[Rend
         counts = [(sum(_CELLS[word] in row for row in others), _CELLS[word].text) for word in _WORST_FIRST]
         which = ", ".join(f"{number} with {text}" for number, text in counts if number) or "nothing found"
         yield Text(f"… and {counted(len(others), 'more kind')} of write ({which})")
-    yield Text(indented(_COLUMNS, width, ""), style="dim")
+    yield Text(indented(COLUMN_KEY, width, ""), style="dim")
     if any(re.search(r" \(\d+\)$", str(row[0])) for row in shown):
         yield Text("(2) is a later request to the same address that did something else.", style="dim")
     yield ""
