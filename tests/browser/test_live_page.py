@@ -201,3 +201,18 @@ def test_a_ring_of_real_processes_mends_after_a_kill_by_keyboard(browser, tmp_pa
         (saved,) = load_recording(tmp_path / "saved.json").runs
         assert len(saved.pictures.nodes) == 4
         assert saved.operations.begin
+
+
+def test_a_double_click_kills_once_and_the_space_bar_pauses_afterwards(browser):
+    with watched(browser, "kademlia") as (_, page):
+        page.locator(".lesson", has_text="Select peer-3, and kill it.").wait_for()
+        page.locator(".node").select_option(label="peer-3")
+        button(page, "Kill").dblclick()
+        page.locator(".happened", has_text="notices that peer-3 is gone").wait_for()
+        page.keyboard.press(" ")
+        button(page, "Resume").wait_for()
+        assert re.search(r"crash:peer-3@[\d.]+ --nodes 24 --k 3", page.locator(".command").text_content())
+        page.keyboard.press("ArrowLeft")
+        page.locator(".step", has_text="→").wait_for()
+        page.evaluate("polyarch.now.follow(0)")
+        page.locator(".legend", has_text=re.compile("the key, whose identifier is [01]{12}")).wait_for()

@@ -46,7 +46,8 @@ def test_metrics_leave_out_saturation_and_kills() -> None:
 
 def test_short_rounds_tell_the_faster_store_by_reads_and_by_writes() -> None:
     found = pa.compare("kv", "raft,single_server", on="sim", duration=1, kills=False, saturate=False)
-    assert found.answer[0].startswith("single_server answers fastest (get 1.")
+    assert found.answer[0].startswith("The largest difference is in messages per operation: 2.")
+    assert found.answer[1].startswith("single_server answers fastest (get 1.")
     assert [(run.machine_count, run.cores) for run in found.runs] == [(5, 5), (1, 1)]
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from random import Random
 from typing import Any
 
@@ -23,7 +24,7 @@ from polyarch.experiment.trial.trial import Question, Trial, run
 from polyarch.jobs.compute import ComputeJob
 from polyarch.jobs.shop import ShopJob
 from polyarch.report import display  # noqa: F401  (so that records can be reported)
-from polyarch.report.scale import scale_pictures, scale_sentence
+from polyarch.report.scale import scale_document, scale_pictures, scale_sentence
 from polyarch.runtimes.base import SessionError
 from small_systems import Draw, Tap
 
@@ -167,7 +168,10 @@ def test_what_never_succeeds_has_no_scalability_and_is_not_waited_for():
         ("scales linearly to 16 servers, the most", lambda n: n, 0.03),
         ("scales linearly to 4 servers, and reaches 1", lambda n: usl(n, 0.03, 0.0), 0.02),
         ("scales less than linearly, and reaches 2,", lambda n: usl(n, 0.3, 0.0), 0.02),
-        ("scales linearly to 2 servers, peaks at 5,", lambda n: usl(n, 0.05, 0.005), 0.02),
+        ("scales linearly to 2 servers, and reaches 5,", lambda n: usl(n, 0.05, 0.005), 0.02),
+        ("scales less than linearly, peaks at 2,", lambda n: usl(n, 0.1, 0.03), 0.02),
+        ("gains little from more servers: it handles 1,0", lambda n: 1, 0.02),
+        ("scales less than linearly, then stays at 1,1", lambda n: min(n, 1.15), 0.01),
         ("handles the most with 1 server (1,0", lambda n: 1 / n, 0.02),
         ("scales better than linearly: each of 16 servers handles 2.3 times as much as with 1",
          lambda n: n**1.3, 0.005),
@@ -184,7 +188,10 @@ def test_the_sentence_is_true_of_what_is_known(says, curve, noise):
     result = fitted(
         points, architecture="a", job="j", runtime="sim", parameter="servers", seed=0, rounds=3, parameters={}
     )
-    assert scale_sentence(result).startswith(f"a {says}")
+    sentence, rows = scale_sentence(result), scale_document(result).brief[0].rows
+    assert sentence.startswith(f"a {says}")
+    assert set(re.findall(r"([\d,.]+)/s", sentence)) <= {row[1].partition(" ")[0] for row in rows}
+    assert rows[0][2] == "100 %"
 
 
 def test_the_size_is_the_main_count_unless_the_architecture_says_another():

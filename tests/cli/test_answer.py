@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import json
 import re
+import shutil
 
 import pytest
 from rich.console import Console
@@ -44,6 +45,7 @@ def test_every_architecture_has_a_question_and_comparisons_that_can_be_asked_for
         load = {key: given.pop(key) for key in Conditions.__dataclass_fields__ if key in given}
         varied, saturate = given.pop("vary"), given.pop("saturate")
         given.pop("rounds", None)
+        given.pop("kills", None)
         asked = ComparisonRequest(
             job=job, contestants=who, conditions=Conditions(**load), parameters=given, saturate=saturate
         )
@@ -165,6 +167,15 @@ def test_what_speaks_against_it_is_indented_when_it_is_long() -> None:
         ("What happens if the coordinator crashes?", "two_phase_commit"),
         ("what is transparency", "transparency"),
         ("What is the capital of France?", None),
+        ("What's a problem with an unstructured overlay?", "flooding"),
+        ("What's a problem with a structured overlay?", "chord"),
+        ("How does a DHT scale?", "chord"),
+        ("How does Kademlia cope with churn?", "kademlia"),
+        ("What is replication?", "primary_backup"),
+        ("What is a Merkle tree?", None),
+        ("cache coherence", None),
+        ("Raft or Paxos?", None),
+        ("How do you find a file without a central index?", None),
     ],
 )
 def test_a_question_in_words_finds_its_topic(question, topic):
@@ -190,11 +201,17 @@ def test_a_table_that_is_measured_as_stored_is_printed_once(polyarch, topic):
     assert "─" not in measured
 
 
-def test_an_unknown_heading_is_not_taken_for_a_misspelling(polyarch):
-    code, _, error = polyarch("answer", "Byzantine fault tolerance")
-    assert code == 2
-    assert "unknown topic" in error
-    assert "the nearest name is 'fault_tolerance'" in error
+def test_three_topics_are_offered_and_none_is_picked_if_the_words_leave_doubt(polyarch):
+    code, out, error = polyarch("answer", "Byzantine fault tolerance")
+    assert (code, out) == (2, "")
+    assert re.search(r"try polyarch answer with highly_available, \w+ or \w+$", error.strip())
+
+
+@pytest.mark.parametrize("name", ["server.py", "cache.py", "what is this.py"])
+def test_an_existing_file_is_not_taken_for_a_word(polyarch, store, tmp_path, monkeypatch, name):
+    monkeypatch.chdir(tmp_path)
+    shutil.copy(store, name)
+    assert f"{name} has no stored answer" in polyarch.complaint("answer", name, "--stored")
 
 
 def test_a_question_about_a_machine_is_suggested_too(polyarch) -> None:

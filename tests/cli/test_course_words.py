@@ -21,7 +21,19 @@ from polyarch.experiment import catalogue
         ("horizontal distribution", "replicated"),
         ("containerisation", "isolation"),
         ("containerization", "isolation"),
-        ("request switching", "transport_switch"),
+        ("request switching", "request_switching"),
+        ("Request switching (with DNS)", "request_switching"),
+        ("Server design", "server_design"),
+        ("finite-state machine", "event_loop"),
+        ("stateful versus stateless", "server_state"),
+        ("Stateless vs. stateful servers", "server_state"),
+        ("Scaling up versus scaling out", "scaling_up_or_out"),
+        ("splitting functionality", "splitting_functionality"),
+        ("virtualisation", "isolation"),
+        ("single points of failure", "single_point_of_failure"),
+        ("Erlang", "server_design"),
+        ("Flask", "server_design"),
+        ("client/server", "client_server"),
         ("replication", "primary_backup"),
         ("caching", "edges"),
         ("load balancing", "application_switch"),
@@ -43,6 +55,17 @@ def test_containers_get_their_stored_answer_before_anything_is_measured(polyarch
     monkeypatch.setattr(topics()["isolation"], "measure", lambda *_: ())
     _, out, _ = polyarch("answer", "containers")
     assert out.index("Stored answer") < out.index("Measured now")
+
+
+def test_a_product_is_placed_among_the_designs(polyarch):
+    assert "An Erlang server gives each connection" in polyarch("answer", "Why Erlang?", "--stored")[1]
+
+
+@pytest.mark.parametrize("name", ["lookup", "chord"])
+def test_show_describes_the_operations_of_a_job(polyarch, name):
+    code, out, _ = polyarch("show", name)
+    assert code == 0
+    assert "lookup(key: int | str) -> Holder The member that is responsible" in " ".join(out.split())
 
 
 def test_a_misspelled_word_gets_that_word_suggested(polyarch):

@@ -43,7 +43,7 @@ def test_a_picture_has_no_mistake_and_leaves_the_trace_alone(tmp_path, name):
 @pytest.mark.parametrize("on", ["sim", pytest.param("local", marks=pytest.mark.local)])
 def test_a_repair_is_told_with_the_failed_call_that_caused_it(tmp_path, on):
     _, run = recorded(tmp_path, "chord", "lookup", on=on, nodes=4, duration=3.0, faults="crash:peer-3@0.5")
-    repairs = [line.text for line in tell(run).happened if "instead of peer-3" in line.text]
+    repairs = [line.text for line in tell(run).happened if "as its successor instead of peer-3" in line.text]
     assert repairs[0].startswith("peer-1 takes peer-0 as its successor instead of peer-3, after its call of ")
     assert "() on peer-3 failed (" in repairs[0]
 

@@ -21,7 +21,7 @@ def test_the_page_and_the_terminal_show_the_lost_write_and_only_the_read_of_its_
     reads = [e.text for e in told.events if e.kind == "message" and e.text.startswith("get")]
     assert reads == [f"get({key})", f"get({key}) = None"]
     shown = [at for at in range(len(run.messages.sent)) if at not in run.violated.folded]
-    assert [run.texts[run.messages.text[at]] for at in shown[2:]] == [key, "None"]
+    assert [run.texts[run.messages.text[at]] for at in shown[2:]] == [f"key: {key[1:-1]}", "none"]
     assert len(run.violated.folded) == 4
     assert "server-0 loses its unsynced writes to 'values'" in [
         one.text for one in telling.tell(run).happened

@@ -199,7 +199,8 @@ def test_a_revival_is_told_after_the_operations_of_its_fault_are_forgotten(monke
     last = [report["told"] for report in reports if "told" in report][-1]
     lines = [line["text"] for line in last["happened"]]
     assert re.fullmatch(r"server-\d, the leader, is killed", lines[0])
-    assert re.fullmatch(r"server-\d times out, and asks for votes", lines[1])
+    assert re.fullmatch(r"a client notices that server-\d is gone: .*", lines[1])
+    assert re.fullmatch(r"server-\d times out, and asks for votes", lines[3])
     assert any(re.fullmatch(r"server-\d runs again", line) for line in lines)
 
 

@@ -16,6 +16,7 @@ import msgspec
 import pytest
 
 from polyarch.checking.loop import examples
+from polyarch.core.picture import Cells, Snapshot
 from polyarch.core.system import Verdict
 from polyarch.experiment.recording.format import (
     CALL,
@@ -30,7 +31,9 @@ from polyarch.experiment.recording.format import (
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.trial.trial import run
+from polyarch.jobs.files import Files
 from polyarch.report.counterexample.closing_sentence import headlined
+from polyarch.report.view.headline import outage, stuck
 from polyarch.report.view.page import page_of
 from polyarch.report.view.spans import otel, perfetto, spans
 from polyarch.report.view.telling import seconds, tell
@@ -159,9 +162,11 @@ def test_a_partition_is_told_with_its_direction(link: str, line: str) -> None:
 def test_an_election_is_told_in_its_order_with_its_causes() -> None:
     lines = [line.text for line in tell(recorded("raft", "kv", "crash:leader@1-2")).happened]
     assert re.fullmatch(r"server-\d, the leader, is killed", lines[0])
-    assert re.fullmatch(r"server-\d times out, and asks for votes", lines[1])
+    assert re.fullmatch(r"a client notices that server-\d is gone: its call of \w+\(\) fails", lines[1])
+    assert re.fullmatch(r"a client sends its call of \w+\(\) to server-\d instead of server-\d", lines[2])
+    assert re.fullmatch(r"server-\d times out, and asks for votes", lines[3])
     assert re.fullmatch(
-        r"server-\d becomes candidate .*, because its election timeout has passed .*", lines[2]
+        r"server-\d becomes candidate .*, because its election timeout has passed .*", lines[4]
     )
     won = (
         r"server-\d becomes leader, because it has the votes of (server-\d, )+server-\d and itself in term 2"
@@ -305,3 +310,60 @@ def test_opentelemetry_is_given_ids_and_times_as_its_json_wants_them() -> None:
         assert int(span["startTimeUnixNano"]) < int(span["endTimeUnixNano"])
         assert span["kind"] in (2, 3, 5)
     assert any(span["status"]["code"] == 2 for span in every)
+
+
+SECOND = 1_000_000
+
+
+def outage_of(rate, ends, killed=None, failed=()):
+    """At 16 s, after operations that took 1 ms each."""
+    times = [round(at * SECOND) for at in (*ends, *failed)]
+    zeros = [0] * len(times)
+    outcomes = [0] * len(ends) + [1] * len(failed)
+    operations = Operations([at - 1000 for at in times], times, zeros, outcomes, zeros, zeros, zeros)
+    faults = () if killed is None else (Disturbance("crash", (2,), start=killed * SECOND),)
+    run = made(1000, disturbances=faults)
+    run = msgspec.structs.replace(run, operations=operations, rate=rate, duration=16 * SECOND)
+    return outage(run, tell(run, latest=True), 1.0)
+
+
+@pytest.mark.parametrize(("rate", "ends"), [(0.01, []), (0.5, [5, 12]), (None, [])])
+def test_silence_is_no_outage_while_hardly_any_operation_is_due(rate, ends):
+    assert outage_of(rate, ends, killed=2) == ""
+
+
+def test_an_outage_names_the_fault_with_which_it_began():
+    assert outage_of(100, [1, 2, 3], killed=3).startswith("No operation has succeeded for 13 s: server-")
+
+
+@pytest.mark.parametrize("killed", [1, 12])
+def test_a_fault_long_before_or_after_the_last_success_is_not_blamed(killed):
+    assert outage_of(100, [1, 2, 6], killed=killed) == "No operation has succeeded for 10 s."
+
+
+def test_failures_make_an_outage_at_any_rate():
+    assert outage_of(0.5, [10], failed=[12, 14]) == "No operation has succeeded for 6.0 s."
+
+
+def test_operations_that_hang_are_told_although_others_succeed():
+    run = made(*[3000] * 4, disturbances=(Disturbance("crash", (2,), start=SECOND),))
+    run = msgspec.structs.replace(run, duration=4 * SECOND)
+    told = tell(run, latest=True)
+    assert stuck(run, told, [round(3.9 * SECOND)]) == ""
+    assert stuck(run, told, [SECOND, 2 * SECOND]).startswith(
+        "At least 2 operations have been waiting for over 1"
+    )
+
+
+def test_a_download_is_told_by_the_peers_that_have_the_file():
+    rows = {"origin-0": [True] * 4, "peer-0": [True] * 4, "peer-1": [True, False, False, False]}
+    pictures = {name: Snapshot(cells=Cells("pieces", row)) for name, row in rows.items()}
+    assert Files.headline(pictures) == (
+        "The file has reached 1 of the 2 living peers; the rest have 25 % of it, on average."
+    )
+
+
+def test_a_refund_at_another_shard_is_no_takeover():
+    lines = [line.text for line in tell(recorded("sagas", "bank", "crash:shard-1@1")).happened]
+    assert any("notices that shard-1 is gone" in line for line in lines)
+    assert not any("instead of" in line for line in lines)

@@ -16,7 +16,7 @@ export class GrowingModel extends Model {
 
   constructor({ parts, pictures }) {
     super({
-      parts, names: [], texts: [], disturbances: [], leaders: [], duration: 0,
+      parts, names: [], texts: [], disturbances: [], leaders: [], keys: {}, duration: 0,
       messages: columns("sent", "took", "source", "target", "kind", "name", "cause", "call", "operation", "text"),
       operations: columns("begin", "end", "name", "outcome", "client", "asked", "got"),
       pictures: { ...pictures, ...columns("changes", "senders", "receivers") },
@@ -38,7 +38,8 @@ export class GrowingModel extends Model {
       });
     }
     this.catchUp();
-    for (const [number, begin, end, name, outcome, client, asked, got] of operations) {
+    for (const [number, begin, end, name, outcome, client, asked, got, key] of operations) {
+      if (key) run.keys[asked] = key;
       const operation = this.numbers.push(number) - 1;
       this.operationAt.set(number, operation);
       append(run.operations, { begin, end, outcome, client, name: this.#place("names", name), asked: this.#place("texts", asked), got: this.#place("texts", got) });

@@ -84,7 +84,8 @@ export class Inspector {
     this.find("path").hidden = this.find("unfollow").hidden = operation < 0;
     refill(this.find("hops"), [operation, own.length], () => {
       const outcome = operation < 0 ? "" : `${o.outcome[operation] ? "failed" : "succeeded"} after ${span(o.end[operation] - o.begin[operation])}`;
-      this.find("followed").textContent = operation < 0 ? "" : `Following ${model.asked(operation)}: ${outcome}${own.length ? "" : "; none of its messages were recorded"}`;
+      const key = model.key(operation) ? `, with the identifier ${model.key(operation)[1]}` : "";
+      this.find("followed").textContent = operation < 0 ? "" : `Following ${model.asked(operation)}${key}: ${outcome}${own.length ? "" : "; none of its messages were recorded"}`;
       let hop = 0;
       const lines = own.slice(0, HOPS).map((i) => {
         const [from, to] = model.nodes.ends(i).map((id) => model.nodes.name(id)), number = model.isReply(i) ? "" : `${++hop}. `;

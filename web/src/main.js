@@ -29,8 +29,17 @@ class Page {
       const busy = event.target.closest(event.key === " " ? "button, input, select, a, [role=slider]" : "select, [type=range]");
       if (this.now && !busy && !event.ctrlKey && !event.metaKey && !event.altKey) this.now.key(event);
     });
+    addEventListener("click", (event) => this.#clicked(event), true);
     matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => (readColours(), this.now?.draw()));
     this.read();
+  }
+
+  #clicked(event) {
+    // A button that was clicked with the mouse must not take the space bar, which pauses.
+    if (event.detail) document.activeElement?.closest("button")?.blur();
+    // The second half of a double click would undo a fault, or hit whatever has moved into its button's place.
+    if (event.detail > 1 && this.faulted) event.stopPropagation();
+    else this.faulted = Boolean(event.target.closest(".faults button"));
   }
 
   /** The place that the address names. */

@@ -136,6 +136,12 @@ export class Model {
     return `${this.names[o.name[i]]}(${this.texts[o.asked[i]]})`;
   }
 
+  /** The place of an operation's key on the ring and its identifier, if it has them. */
+  key(i) {
+    const { keys = {} } = this.run, asked = this.texts[this.operations.asked[i]];
+    return i >= 0 && Object.hasOwn(keys, asked) ? keys[asked] : null;
+  }
+
   /** Who is called what in the pictures, where clients stand together. */
   label(who) {
     if (who < this.clients) return "clients";

@@ -60,6 +60,7 @@ export class RunPage {
     const { view, system } = this;
     system.draw(view);
     this.find("clock").textContent = moment(view.at, (view.end - view.begin) / 50); // so that a step can be seen
+    this.find("step").textContent = this.timer ? "" : this.#stepInWords();
     refill(this.find("legend"), [...system.legend], () => [...system.legend].map(([text, colour]) => {
       const entry = element("span", text, colour ? "" : "remark");
       entry.style.setProperty("--kind", `var(--${colour})`);
@@ -145,6 +146,19 @@ export class RunPage {
     if (found < 0 || found > model.length) return false;
     this.seek(found);
     return true;
+  }
+
+  /** The message that is sent or arrives at this moment, if there is one. */
+  #stepInWords() {
+    const { view, model } = this, [first, last] = model.between(view.at - 2, view.at + 2), found = [];
+    if (this.present && this.speed !== 0) return "";
+    for (let i = first; i < last; i++) {
+      if (!view.shows(i) || (view.own.length && model.operation[i] !== view.operation)) continue;
+      const [from, to] = model.nodes.ends(i).map((id) => model.nodes.name(id));
+      if (Math.abs(model.sent[i] - view.at) <= 1) found.unshift(`${from} → ${to}, sent: ${model.says(i)}`);
+      else if (Math.abs(model.arrival[i] - view.at) <= 1) found.push(`${from} → ${to}, ${model.lost(i) ? "lost" : "arrived"}: ${model.says(i)}`);
+    }
+    return found.length > 1 ? `${found[0]} (and ${found.length - 1} more at this moment)` : (found[0] ?? "");
   }
 
   play(on = !this.timer) {

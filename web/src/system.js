@@ -37,6 +37,22 @@ export class SystemPicture {
     this.#nodes(pen, view, hops);
     if (this.arranged.centre) this.#values(pen, view);
     if (hops.length <= NUMBERED) this.#numbers(pen, view, hops);
+    if (this.arranged.ring && this.model.key(view.operation)) this.#key(pen, this.model.key(view.operation));
+  }
+
+  /** The followed operation's key, as a diamond on the circle of identifiers. */
+  #key(pen, [turn, identifier]) {
+    const { ring, width } = this.arranged, { x, y } = around(ring, turn, ring.radius), text = `key ${identifier}`;
+    pen.fillStyle = colour("lead");
+    pen.beginPath();
+    for (const [dx, dy] of [[0, -9], [9, 0], [0, 9], [-9, 0]]) pen.lineTo(x + dx, y + dy);
+    pen.fill();
+    pen.font = font(12, "700");
+    pen.textAlign = "center";
+    const half = pen.measureText(text).width / 2, inside = around(ring, turn, ring.radius - 62);
+    lines(pen, "lead", 1.5, 1, () => (pen.moveTo(x, y), pen.lineTo(inside.x, inside.y)));
+    label(pen, text, Math.min(Math.max(inside.x, half), width - half), inside.y + 4, "text");
+    this.legend.set(`diamond: the key, whose identifier is ${identifier}`, "lead");
   }
 
   /** Where a node stands. */

@@ -13,7 +13,7 @@ from polyarch.api.background import Progress, performed, reporting
 from polyarch.api.sandbox import choosing_the_sandbox
 from polyarch.api.setups import Setups
 from polyarch.api.watching import recorded
-from polyarch.api.wording import held_against, in_words, judged, scaled
+from polyarch.api.wording import held_against, in_words, judged, scaled, with_tradeoff
 from polyarch.choosing.studies.compare import compare as _compare
 from polyarch.choosing.studies.placement import Placed
 from polyarch.choosing.studies.placement import place as _place
@@ -316,7 +316,15 @@ def scale(
                 needs_wires=bool(latency or bandwidth) or any("cost_per" in one.path for one in expected),
             ).run()  # fmt: skip
 
-        return in_words(measure, lambda found: scaled(held_against(expected, found)))
+        return in_words(
+            measure, lambda found: with_tradeoff(scaled(held_against(expected, found)), first, sweep_line)
+        )
+
+    def sweep_line(vary: str) -> str:
+        who, usual = resolve.architecture(architecture, job), dataclasses.replace(conditions, duration=None)
+        words = type(first.job).name, who.argument
+        line = command_line("compare", *words, options=usual, parameters={**parameters, "vary": vary})
+        return f"{line} --no-saturate"
 
     with spread_over(computing):
         return performed(work, on, progress)

@@ -12,7 +12,7 @@ from polyarch.api.background import Progress, performed, reporting
 from polyarch.api.diagnosis_options import DiagnosisOptions
 from polyarch.api.sandbox import choosing_the_sandbox
 from polyarch.api.traces import describe_traces, traces_in
-from polyarch.api.watching import recorded, say_where
+from polyarch.api.watching import recorded, say_where, staged
 from polyarch.api.wording import held_against, in_words
 from polyarch.core.job import Job
 from polyarch.core.system import Architecture
@@ -119,6 +119,8 @@ def run(
             tests=tests, fix=fix, save_fix=save_fix, junit=junit, summary=summary, call=call,
             workers=workers, sarif=sarif, fail_on=fail_on,
         )  # fmt: skip
+        if view:
+            conditions, parameters = staged(architecture, job, conditions, parameters)
         question = resolve.question(architecture, job, conditions, parameters)
         check_file("--record", record, outputs.RECORDING)
         own = resolve.is_own(question.architecture) and question.runtime != "sim"

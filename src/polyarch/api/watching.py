@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
+import inspect
 import sys
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
@@ -15,9 +16,11 @@ from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.load.generator import USUAL
 from polyarch.experiment.recording.format import Recording, Run, command_line
 from polyarch.experiment.results.run import Comparison
+from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.settings.resolve import is_own
 from polyarch.experiment.trial.spec import Question
+from polyarch.report.tradeoffs import claim
 
 if TYPE_CHECKING:
     from polyarch.report.view.live import LivePage
@@ -29,6 +32,36 @@ LONGEST = 600.0
 def say_where(address: str) -> None:
     """Print the address of the page."""
     print(f"watch the run and inject faults at {address}", file=sys.stderr, flush=True)
+
+
+def staged(
+    architecture: Any, job: Any, conditions: Conditions, parameters: Mapping[str, Any]
+) -> tuple[Conditions, dict[str, Any]]:
+    """The options of a watched run: the architecture's scene, unless the user has set a parameter.  Its
+    values depend on each other, so none is mixed with the user's."""
+    chosen = resolve.architecture(architecture, job)
+    if chosen.kind.tradeoff is None or parameters or chosen.settings:
+        return conditions, dict(parameters)
+    scene, work = chosen.kind.tradeoff.scene, resolve.job_of(chosen.kind, job)
+    is_usual = work.kind is resolve.job_of(chosen.kind).kind and not work.settings
+    own = {name: value for name, value in scene.items() if chosen.has(name) or (is_usual and work.has(name))}
+    if is_usual and not (conditions.rate or conditions.clients or conditions.trace):
+        load: dict[str, Any] = {name: scene[name] for name in ("rate", "clients") if name in scene}
+        conditions = dataclasses.replace(conditions, **load)
+    return conditions, own
+
+
+def _lesson(q: Question) -> str:
+    """What an architecture is, and what to try."""
+    tradeoff = q.architecture.tradeoff
+    if tradeoff is None:
+        return ""
+    summary = " ".join((inspect.getdoc(type(q.architecture)) or "").partition("\n\n")[0].split())
+    processes = q.architecture.system().processes()
+    names = {one.name: one.name if one.role.count > 1 else one.role.name for one in processes}
+    victim = {**names, "leader": "the leader"}.get(tradeoff.kill, "a node")
+    is_usual = type(q.job) is resolve.job_of(type(q.architecture)).kind
+    return " ".join(filter(None, [summary, claim(tradeoff) * is_usual, f"Select {victim}, and kill it."]))
 
 
 @dataclasses.dataclass
@@ -57,7 +90,8 @@ class Recorded:
         if conditions.duration is None:
             q.duration = LONGEST
         self.page = LivePage(
-            again, q.job.expected_refusals, architecture=q.called, job=type(q.job).name, runtime=q.runtime,
+            again, q.job.expected_refusals, lesson=_lesson(q), headline=q.job.headline,
+            locate=q.architecture.locate, architecture=q.called, job=type(q.job).name, runtime=q.runtime,
             seed=q.seed, parameters={**q.architecture.values, **q.job.values},
         )  # fmt: skip
         q.steering = self.page.steering

@@ -8,16 +8,21 @@ from typing import TYPE_CHECKING, TypeVar
 
 import msgspec
 
+from polyarch.core import VITAL
 from polyarch.core.records import Record
+from polyarch.experiment import catalogue
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results import targets
 from polyarch.experiment.results.run import Comparison, RunRecord
+from polyarch.report.figures import CORES, MESSAGES, SATURATION
 from polyarch.report.own_system.setups import marked
+from polyarch.report.tradeoffs import claim
 from polyarch.report.verdict import answer, sentences
 
 if TYPE_CHECKING:
     from polyarch.choosing.studies.scale import Scale
     from polyarch.diagnosis.findings.record import Diagnosis
+    from polyarch.experiment.trial.spec import Question
 
 R = TypeVar("R", bound=Record)
 
@@ -82,6 +87,19 @@ def scaled(result: Scale) -> Scale:
     from polyarch.report.scale import scale_sentence
 
     return msgspec.structs.replace(result, sentence=scale_sentence(result))
+
+
+def with_tradeoff(result: Scale, q: Question, line: Callable[[str], str]) -> Scale:
+    """A scaling result with what its architecture is about.  ``line``: gives the comparison for a value of
+    ``--vary``."""
+    tradeoff = q.architecture.tradeoff
+    if tradeoff is None or type(q.job) is not catalogue.offered(type(q.architecture))[0]:
+        return result
+    result = msgspec.structs.replace(result, tradeoff=claim(tradeoff))
+    if {*tradeoff.figures} <= {SATURATION.name, MESSAGES.name, CORES.name, VITAL}:
+        return result
+    sizes = ",".join(str(point.size) for point in result.points)
+    return msgspec.structs.replace(result, tradeoff_command=line(f"{result.parameter}={sizes}"))
 
 
 def judged(result: Comparison, gaps: Mapping[str, str], doubts: Sequence[str] = ()) -> Comparison:

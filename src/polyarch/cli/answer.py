@@ -15,7 +15,7 @@ from rich.markup import escape
 from polyarch import api
 from polyarch.choosing.studies.sweep import Sweep
 from polyarch.cli import options, output
-from polyarch.cli.questions import is_question, topic_of
+from polyarch.cli.questions import nearest_topics, products_in, topic_of
 from polyarch.cli.stored_answers import (
     MEASURED_NOW,
     is_stored,
@@ -31,7 +31,7 @@ from polyarch.cli.topics import question_of as question_of_topic
 from polyarch.core import Architecture
 from polyarch.core.records import Record
 from polyarch.evidence.answers import QUESTIONS, answers_of
-from polyarch.evidence.answers.spec import Shown
+from polyarch.evidence.answers.spec import TRADED, Shown
 from polyarch.evidence.headings import word_for
 from polyarch.evidence.own_questions import own_question
 from polyarch.evidence.sentences import filled, table_of
@@ -46,6 +46,7 @@ from polyarch.experiment.results.run import Comparison, worst
 from polyarch.experiment.settings.paths import check_file
 from polyarch.report.document import Grid
 from polyarch.report.effects import balance, effects, in_short
+from polyarch.report.figures import several
 
 
 class Seen(Record, frozen=True, kw_only=True, omit_defaults=True):
@@ -98,7 +99,7 @@ def answer_(
     The stored answer, which comes with Polyarch, appears at once.  Then its comparisons run again, most of
     them on the simulator.  Their commands are printed, so that you can try other values.
     A textbook's headings lead to their topics: peer to peer, transparency, caching, security.
-    So does a question in words.
+    So does a question in words; if several topics may fit, three are offered.
     Questions about machines (isolation, live_migration) are answered by measuring on this one.
     """
     if architecture is None:
@@ -110,10 +111,10 @@ def answer_(
     architecture = " ".join([architecture, *more])
     if stored and (json or seed):
         raise BadUse(f"--stored measures nothing, so it cannot be used with {'--json' if json else '--seed'}")
-    if is_question(architecture) and not os.path.isfile(architecture):
-        architecture = _nearest_topic(architecture, quiet=json == "-")
+    products = products_in(architecture) if not _is_file(architecture) else []
+    architecture = _topic(architecture, quiet=json == "-")
     word = word_for(architecture)
-    name, example = catalogue.TOPIC_WORDS.get(word, word), ""
+    name, example = catalogue.TOPIC_WORDS.get(word, word), " ".join(products)
     if name in topics() and not stored:
         return answer_topic(name, parameters, json)
     if name in topics():
@@ -123,7 +124,8 @@ def answer_(
     else:
         is_built_in = word in catalogue.architectures()
         example = catalogue.example_of(architecture, word) if word in catalogue.WORDS else ""
-        kind = _architecture(called := catalogue.WORDS.get(word, word if is_built_in else architecture))
+        called = catalogue.WORDS.get(word, word if is_built_in else architecture)
+        kind = catalogue.architecture(called)
         name, text = kind.name, stored_answer(kind)
         subject = Subject(question_of(kind), answers_of(kind, called))
     if parameters:
@@ -166,30 +168,31 @@ def answer_(
     return worst(codes)
 
 
-def _nearest_topic(question: str, *, quiet: bool) -> str:
-    topic = topic_of(question)
-    if topic is None:
-        raise BadUse(f"no topic fits the question {question!r}; polyarch answer lists the questions")
-    if not quiet:
-        output.console().print(f"The nearest topic is {topic}.\n")
-    return topic
+def _is_file(text: str) -> bool:
+    """Whether a text names a Python file.  A slash alone does not: ``client/server`` is a heading."""
+    return catalogue.is_path(text) and (os.path.exists(text) or ".py" in text)
+
+
+def _topic(text: str, *, quiet: bool) -> str:
+    """The file, name or textbook's word that the user's words mean."""
+    known = [*catalogue.architectures(), *topics(), *SUBJECTS, *catalogue.WORDS, *catalogue.TOPIC_WORDS]
+    if _is_file(text) or word_for(text) in (*known, *catalogue.programs_of_lessons(), *catalogue.jobs()):
+        return text
+    if topic := topic_of(text):
+        if not quiet:
+            output.console().print(f"The nearest topic is {topic}.\n")
+        return topic
+    nearest = nearest_topics(text)
+    if not nearest and " " not in text and (meant := catalogue.near(text, known)):
+        raise BadUse(f"unknown topic {text!r}; did you mean {meant!r}?")
+    if not nearest:
+        raise BadUse(f"no topic fits {text!r}; polyarch answer lists the questions")
+    raise BadUse(f"no topic clearly fits {text!r}; try polyarch answer with {several(nearest, 'or')}")
 
 
 def _print_own_question(name: str, out: Console) -> None:
     if question := own_question(name):
         out.print(f"\n{escape(question)}")
-
-
-def _architecture(name: str) -> type[Architecture]:
-    if name not in (known := catalogue.architectures()):
-        words = [*topics(), *SUBJECTS, *catalogue.WORDS, *catalogue.TOPIC_WORDS]
-        meant = catalogue.near(name, [*known, *words])
-        if " " in name and not catalogue.is_path(name):
-            nearest = f"the nearest name is {meant!r}, and " if meant else ""
-            raise BadUse(f"unknown topic {name!r}; {nearest}polyarch answer lists the questions")
-        if meant in words:
-            raise BadUse(f"unknown architecture {name!r}; did you mean {meant!r}?")
-    return catalogue.architecture(name)
 
 
 def question_of(kind: type[Architecture]) -> str:
@@ -209,9 +212,9 @@ def answered(shown: Shown, result: Sweep | Comparison, seed: int = 0) -> Seen:
     about: dict[str, Any] = {"asks": shown.asks, "command": command, "figures": shown.figures}
     own = tuple(filter(None, [filled(shown.says, table_of(result, shown))]))
     if isinstance(result, Comparison):
-        found = balance(result)
+        found, is_balanced = balance(result), shown.asks != TRADED
         sentences = own or in_short(result, found)
-        for_, against = tuple(found.pros), tuple(found.cons)
+        for_, against = (tuple(found.pros), tuple(found.cons)) if is_balanced else ((), ())
         return Seen(**about, sentences=sentences, pros=for_, cons=against, comparison=result)
     points = tuple(msgspec.structs.replace(point, runs=()) for point in result.points)
     sentences = own or effects(result, shown.figures, shown.case)

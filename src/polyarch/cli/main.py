@@ -77,9 +77,16 @@ def show(
     mermaid: Annotated[bool, Option(help="Print the wiring as a Mermaid flowchart.", negative=())] = False,
     json: options.AsJson = False,
 ) -> int:
-    """Show how an architecture is wired, its parameters, and what it promises."""
+    """Show how an architecture is wired, its parameters, and what it promises.
+
+    Given a job, show its operations and what is checked.
+    """
     from polyarch.report import wiring
 
+    if architecture in catalogue.jobs():
+        if svg is not None or mermaid:
+            raise BadUse(f"{architecture} is a job, which has no wiring; name one of its architectures")
+        return output.show_job(catalogue.job(architecture), as_json=json)
     kind = catalogue.architecture(architecture)
     if not catalogue.family(kind):  # a user's own may fail
         from polyarch.experiment.settings.resolve import built

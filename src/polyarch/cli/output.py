@@ -16,6 +16,7 @@ from typing import Any
 import msgspec
 from rich.console import Console
 from rich.markup import escape
+from rich.padding import Padding
 from rich.table import Table
 from rich.text import Text
 
@@ -211,16 +212,7 @@ def _list(width: int = 21) -> Table:
 def catalogue_document() -> dict[str, Any]:
     """The catalogue for programs."""
     return {
-        "jobs": {
-            name: {
-                "summary": summary(kind),
-                "operations": {n: m.signature() for n, m in schema_of(kind.port).methods.items()},
-                "runtime": kind.runtime,
-                "measures": _measures(kind),
-                "parameters": _parameters(kind),
-            }
-            for name, kind in catalogue.jobs().items()
-        },
+        "jobs": {name: _job_document(kind) for name, kind in catalogue.jobs().items()},
         "architectures": {
             name: {
                 "summary": summary(kind),
@@ -236,6 +228,16 @@ def catalogue_document() -> dict[str, Any]:
             job: {a: {"offered": not reason, "reason": reason or None} for a, reason in row.items()}
             for job, row in catalogue.matrix().items()
         },
+    }
+
+
+def _job_document(kind: type[Job]) -> dict[str, Any]:
+    return {
+        "summary": summary(kind),
+        "operations": {n: m.signature() for n, m in schema_of(kind.port).methods.items()},
+        "runtime": kind.runtime,
+        "measures": _measures(kind),
+        "parameters": _parameters(kind),
     }
 
 
@@ -273,7 +275,7 @@ def print_architecture(kind: type[Architecture]) -> None:
     from polyarch.report.wiring import tree
 
     document, out = show_document(kind), console()
-    text = document["description"].replace("\n\n", "\0").replace("\n", " ").replace("\0", "\n\n")
+    text = _unwrapped(document["description"])
     out.print(f"[bold cyan]{kind.name}[/]: {escape(text)}\n")
     out.print(Text("\n".join(tree(kind().system())), no_wrap=True, overflow="ellipsis"))
     if document["question"]:
@@ -288,8 +290,38 @@ def print_architecture(kind: type[Architecture]) -> None:
         ("Metrics", metrics),
     ):
         _print_rows(out, title, rows)
+    for job in catalogue.offered(kind)[:1]:
+        _print_operations(out, job)
     if kind.claims:
         out.print("\n[bold]Promises[/]", *map(escape, kind.claims), sep="\n")
+
+
+def show_job(kind: type[Job], *, as_json: bool) -> int:
+    """Print the description of a job."""
+    offering = [name for name, one in catalogue.architectures().items() if not catalogue.gap(one, kind)]
+    if as_json:
+        print_json({"job": kind.name, **_job_document(kind), "architectures": offering})
+        return 0
+    out = console()
+    out.print(f"[bold cyan]{kind.name}[/]: {escape(_unwrapped(inspect.getdoc(kind) or ''))}")
+    _print_operations(out, kind)
+    _print_rows(out, "Parameters", _parameter_lines(kind))
+    _print_rows(out, "Metrics", _measures(kind))
+    out.print("\n[bold]Architectures[/]", ", ".join(offering), sep="\n")
+    return 0
+
+
+def _print_operations(out: Console, job: type[Job]) -> None:
+    out.print(f"\n[bold]Operations of the job {job.name}[/]")
+    for method in schema_of(job.port).methods.values():
+        out.print(Text(method.signature(), "cyan"))
+        if method.doc:
+            out.print(Padding.indent(Text(_unwrapped(method.doc)), 4))
+
+
+def _unwrapped(docstring: str) -> str:
+    """Each paragraph on one line."""
+    return re.sub(r"(?<!\n)\n(?!\n)", " ", docstring).replace("``", "")
 
 
 def _print_rows(out: Console, title: str, rows: Mapping[str, str]) -> None:

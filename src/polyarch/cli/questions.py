@@ -1,11 +1,16 @@
-"""Finds the topic of ``polyarch answer`` that is nearest to a question typed in words."""
+"""Finds the topic of ``polyarch answer`` that a question or a heading in the user's own words means.
 
-from __future__ import annotations
+A topic is chosen only if the words name it, and nothing in them points elsewhere.  Otherwise the nearest
+topics are offered, because the nearest one can be the opposite of what was asked.
+"""
 
+import functools
+import inspect
 import math
 import re
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Sequence
+from typing import NamedTuple
 
 from polyarch.cli import output
 from polyarch.cli.syllabus import SYLLABUS
@@ -15,50 +20,109 @@ from polyarch.evidence.subjects import SUBJECTS
 from polyarch.evidence.topics import topics
 from polyarch.experiment import catalogue
 
-_ASKING = frozenset({
+_ARTICLES = frozenset({"a", "an", "the", "any"})
+_FILLERS = _ARTICLES | {
     "what", "how", "why", "when", "which", "who", "where", "does", "do", "is", "are", "can", "should", "will",
-    "explain",
-})  # fmt: skip
-_FILLERS = _ASKING | {
-    "a", "an", "the", "of", "to", "in", "on", "for", "with", "and", "or", "if", "it", "its", "i", "we", "you",
-    "be", "by", "at", "as", "about", "much", "many", "mean", "happen", "happens", "work", "works", "use",
-    "used", "there", "this", "that", "s", "between", "than",
+    "explain", "of", "to", "in", "on", "for", "with", "and", "or", "if", "it", "its", "i", "we", "you", "be",
+    "by", "at", "as", "about", "much", "many", "mean", "happen", "happens", "work", "works", "use", "used",
+    "there", "this", "that", "s", "between", "than", "versus", "vs", "me", "my", "architecture",
+    "architectures", "system", "systems", "network", "networks", "algorithm", "protocol", "theorem",
 }  # fmt: skip
-_NAME_WEIGHT = 3.0
-"""How much more a word counts if it is part of a topic's name, and the question has the whole name."""
+_NEGATIONS = frozenset({"no", "non", "not", "without"})
+_COMMON = 0.2
+"""A word that this share of the topics use points to none of them."""
+_OFFERED = 3
 
 
-def is_question(text: str) -> bool:
-    """Whether a text is a question, and not a heading or the name of a file."""
-    words = text.lower().split()
-    return len(words) > 1 and (text.endswith("?") or words[0] in _ASKING)
+class _Text(NamedTuple):
+    """The stems of what is written about a topic."""
+
+    short: frozenset[str]
+    """Of its name, its summary and its questions."""
+    whole: frozenset[str]
+    """Also of its answers, and of the description in its file."""
+
+
+class _Mention(NamedTuple):
+    """A name or a textbook's word in a question."""
+
+    name: str
+    topic: str
+    places: range
+    """The positions of its words."""
 
 
 def topic_of(question: str) -> str | None:
-    """The name of the nearest topic; None unless the question has its name, or mostly words of its texts."""
-    asked = _stems(question)
-    for questions in SYLLABUS.values():
-        for words, listed in questions.items():
-            if _stems(listed) == asked:
-                return _resolved(words)
-    texts = _texts()
-    frequency = Counter(stem for stems in texts.values() for stem in stems)
+    """The name of the topic; None if the question does not leave exactly one."""
+    listed = {_stems(one): _resolved(name) for part in SYLLABUS.values() for name, one in part.items()}
+    if _stems(question) in listed:
+        return listed[_stems(question)]
+    words = _words(question)
+    mentions = _mentions(words)
+    named = {_stem(words[at]) for one in mentions for at in one.places if words[at] not in _FILLERS}
+    fitting = [
+        one for one in mentions if named <= _known_to(one, words) and not _is_qualified(one, words, named)
+    ]
+    own = [one for one in mentions if one.name == one.topic]
+    if own:  # a topic's own name says more than a general word that leads to an example
+        fitting = [one for one in fitting if one in own] if len({one.topic for one in own}) == 1 else []
+    found = {one.topic for one in fitting}
+    return found.pop() if len(found) == 1 else None
 
-    def rarity(stems: Iterable[str]) -> float:
-        return sum(math.log(1 + len(texts) / max(1, frequency[stem])) for stem in sorted(stems))
 
-    named: dict[str, float] = {}
-    for name in (*texts, *catalogue.WORDS, *catalogue.TOPIC_WORDS):
-        if (stems := _stems(name)) and stems <= asked:
-            # An architecture's own name is more telling than a general word that leads to an example.
-            weight = _NAME_WEIGHT * (2 if name in texts else 1) * len(stems) * math.log(len(texts))
-            named[_resolved(name)] = max(weight, named.get(_resolved(name), 0.0))
-    scores = {
-        name: named.get(name, 0.0) + rarity(asked & stems)
-        for name, stems in texts.items()
-        if name in named or len(asked & stems) >= max(2, 0.6 * len(asked))
-    }
-    return max(scores, key=lambda name: scores[name], default=None)
+def nearest_topics(question: str) -> list[str]:
+    """Up to three topics, of which the first has most in common with the question."""
+    asked, texts = set(_stems(question)), _texts()
+    named = {one.topic for one in _mentions(_words(question))}
+
+    def score(name: str) -> float:
+        shared = (*sorted(asked & texts[name].whole), *sorted(asked & texts[name].short) * 2)
+        return sum(-math.log(_share(stem)) for stem in shared)
+
+    related = [name for name in texts if name in named or score(name)]
+    return sorted(related, key=lambda name: (name not in named, -score(name)))[:_OFFERED]
+
+
+def products_in(question: str) -> list[str]:
+    """The sentences that place the products which a question names."""
+    examples = {word: text for subject in SUBJECTS.values() for word, text in subject.examples.items()}
+    return [text for word, text in examples.items() if word in _words(question)]
+
+
+def _mentions(words: Sequence[str]) -> list[_Mention]:
+    """The names in a question, apart from those that are part of a longer one."""
+    telling = [at for at, word in enumerate(words) if word not in _FILLERS]
+    stems = tuple(_stem(words[at]) for at in telling)
+    found = [
+        _Mention(name, _resolved(name), range(telling[start], telling[start + len(wanted) - 1] + 1))
+        for name in (*_texts(), *catalogue.WORDS, *catalogue.TOPIC_WORDS)
+        if (wanted := _stems(name))
+        for start in range(len(stems))
+        if stems[start : start + len(wanted)] == wanted
+    ]
+
+    def fit(one: _Mention) -> tuple[int, bool]:
+        return len(one.places), _words(one.name) == [words[at] for at in one.places]
+
+    def is_hidden(one: _Mention) -> bool:
+        return any({*one.places} <= {*other.places} and fit(other) > fit(one) for other in found)
+
+    return [one for one in found if not is_hidden(one)]
+
+
+def _known_to(mention: _Mention, words: Sequence[str]) -> set[str]:
+    return {*_texts()[mention.topic].whole, *(_stem(words[at]) for at in mention.places)}
+
+
+def _is_qualified(mention: _Mention, words: Sequence[str], named: set[str]) -> bool:
+    """Whether a neighbouring word may change its meaning, as in ``Merkle tree`` and ``cache coherence``."""
+    start, stop = mention.places.start, mention.places.stop
+    before = [word for word in words[:start] if word not in _ARTICLES]
+    if _NEGATIONS.intersection(before[-1:]):
+        return True
+    neighbours = [*words[:start][-1:], *(words[stop : stop + 1] if mention.name != mention.topic else ())]
+    stems = {_stem(word) for word in neighbours if word not in _FILLERS} - named
+    return any(_share(stem) < _COMMON for stem in stems - _texts()[mention.topic].short)
 
 
 def _resolved(words: str) -> str:
@@ -67,22 +131,43 @@ def _resolved(words: str) -> str:
     return word if word in SUBJECTS or word in topics() else catalogue.WORDS.get(word, word)
 
 
-def _texts() -> dict[str, frozenset[str]]:
-    """For each topic, the stems of its name, its summary and its questions."""
-    texts = {name: [output.summary(kind)] for name, kind in catalogue.architectures().items()}
-    texts |= {name: [output.summary(kind)] for name, kind in topics().items()}
-    texts |= {name: [subject.question] for name, subject in SUBJECTS.items()}
-    for name, answers in ANSWERS.items():
-        texts[name] += [shown.asks for shown in answers]
+@functools.cache
+def _texts() -> dict[str, _Text]:
+    kinds: dict[str, type] = {**catalogue.architectures(), **topics()}
+    short = {name: [output.summary(kind)] for name, kind in kinds.items()}
+    short |= {name: [subject.question] for name, subject in SUBJECTS.items()}
+    long = {name: [inspect.getdoc(inspect.getmodule(kind)) or ""] for name, kind in kinds.items()}
+    for name, answers in (*ANSWERS.items(), *((name, one.shown) for name, one in SUBJECTS.items())):
+        short[name] += [shown.asks for shown in answers]
+        long.setdefault(name, []).extend(f"{shown.who} {shown.says}" for shown in answers)
     for questions in SYLLABUS.values():
         for words, question in questions.items():
-            texts[_resolved(words)].append(question)
-    return {name: _stems(" ".join([name, *parts])) for name, parts in texts.items()}
+            short[_resolved(words)].append(question)
+    texts = {}
+    for name, parts in short.items():
+        stems = frozenset(_stems(" ".join([name, *parts])))
+        texts[name] = _Text(stems, stems.union(_stems(" ".join(long[name]))))
+    return texts
 
 
-def _stems(text: str) -> frozenset[str]:
+@functools.cache
+def _frequencies() -> Counter[str]:
+    return Counter(stem for text in _texts().values() for stem in text.whole)
+
+
+def _share(stem: str) -> float:
+    """The share of the topics that use a word."""
+    return _frequencies()[stem] / len(_texts())
+
+
+def _words(text: str) -> list[str]:
+    return re.findall(r"[a-z0-9]+", re.sub(r"peer.to.peer", "p2p", text.lower()))
+
+
+def _stems(text: str) -> tuple[str, ...]:
     """The telling words of a text, without the endings that vary."""
-    words = [word for word in re.findall(r"[a-z0-9]+", text.lower()) if word not in _FILLERS]
-    return frozenset(
-        re.sub(r"(?<=...)(i[sz]ation|ing|ion|e[ds]|cy|[est])$", "", word.removesuffix("s")) for word in words
-    )
+    return tuple(_stem(word) for word in _words(text) if word not in _FILLERS)
+
+
+def _stem(word: str) -> str:
+    return re.sub(r"(?<=...)(i[sz]ation|i[sz]ed|ing|ion|e[ds]|cy|[est])$", "", word.removesuffix("s"))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+from functools import partial
 from pathlib import Path
 from typing import Annotated, Any, Literal
 
@@ -78,6 +79,7 @@ def run_(
         bool,
         Option(help="Watch the run in a browser, and click to inject faults.", negative=()),
     ] = False,
+    browser: Annotated[bool, Option(help="With --view: open the page in a browser, if there is one.")] = True,
     ask: Annotated[
         tuple[str, ...],
         Option(
@@ -135,6 +137,8 @@ def run_(
             if given:
                 raise BadUse(f"--{name.replace('_', '-')} cannot be combined with --serve")
         return serving.serve(architecture, job, vars(load), parameters, port, json)
+    if not browser and not view:
+        raise BadUse("--no-browser requires --view")
     if port:
         raise BadUse("--port requires --serve")
     if "," in (load.isolation or ""):  # with itself
@@ -157,7 +161,7 @@ def run_(
             **vars(load),
             "expect": expect,
             "record": record,
-            "view": view and show_address,
+            "view": view and partial(show_address, browser=browser),
             "quick": quick,
             **vars(examination),
         },

@@ -12,6 +12,7 @@ SYLLABUS = {
         "two_tier": "Should clients be thin or fat?",
         "vertical distribution": "What does each tier cost?",
         "horizontal distribution": "How much do more servers help?",
+        "scaling up or out": "A larger machine, or more of them?",
         "transparency": "What is hidden from clients?",
     },
     "Services and functions": {
@@ -33,9 +34,10 @@ SYLLABUS = {
         "proof_of_work": "What does a blockchain cost?",
     },
     "Servers and clusters": {
+        "server design": "Threads or a finite-state machine?",
         "thread_pool": "What if all threads are blocked?",
         "event_loop": "Do more cores help an event loop?",
-        "stateful_servers": "What does a crash do to sessions?",
+        "server state": "What does a crash do to sessions?",
         "request switching": "How evenly does a switch spread load?",
         "dns_round_robin": "What if DNS names a dead server?",
         "service_mapping": "Partition, replicate or cache?",
@@ -57,6 +59,7 @@ SYLLABUS = {
         "sharded": "How much throughput do shards add?",
     },
     "Fault tolerance and security": {
+        "spof": "What is a single point of failure?",
         "highly_available": "What does surviving a crash cost?",
         "swim": "How soon is a crash detected?",
         "consensus": "What does agreement cost?",

@@ -70,13 +70,15 @@ def show_page(page: Path, *, browser: bool = True) -> None:
         webbrowser.open(page.absolute().as_uri())
 
 
-def show_address(address: str, purpose: str = "Watch the run and inject faults") -> None:
+def show_address(
+    address: str, purpose: str = "Watch the run and inject faults", *, browser: bool = True
+) -> None:
     """Print the address at which a run can be watched, and open the page if there is a browser.
 
     The address is secret, and other users can see the arguments of programs.  Therefore the browser gets a
     file that only its owner can read, and that redirects to the address."""
     print(f"{purpose} at {address} (Ctrl-C ends it)", file=sys.stderr, flush=True)
-    if sys.stdout.isatty() and _has_browser():
+    if browser and sys.stdout.isatty() and _has_browser():
         number, name = tempfile.mkstemp(prefix="polyarch-view-", suffix=".html")
         with open(number, "w") as file:
             file.write(f'<!doctype html><meta http-equiv="refresh" content="0;url={address}">')

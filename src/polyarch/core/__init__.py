@@ -55,9 +55,11 @@ from polyarch.core.rules import progress, rule
 from polyarch.core.system import Architecture, Component, OneServer, System, Verdict
 from polyarch.core.tasks import Future, Task, Timer, answers, first, gather, settle
 from polyarch.core.threads import Thread
+from polyarch.core.tradeoff import VITAL, Tradeoff
 from polyarch.core.wiring import Services, services
 
 __all__ = [
+    "VITAL",
     "Architecture",
     "Asker",
     "BadArguments",
@@ -104,6 +106,7 @@ __all__ = [
     "Timeout",
     "Timer",
     "TooLarge",
+    "Tradeoff",
     "UnknownMethod",
     "Unreachable",
     "Verdict",

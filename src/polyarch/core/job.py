@@ -19,7 +19,7 @@ the history of operations and of the final state).
 from __future__ import annotations
 
 import abc
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, ClassVar, Literal
 
@@ -31,6 +31,7 @@ from polyarch.core.expectations import Expect, raised_in, verdict_of
 from polyarch.core.history import history_of
 from polyarch.core.outcomes import Done, Spellings
 from polyarch.core.parameters import Parameterised
+from polyarch.core.picture import Snapshot
 from polyarch.core.randomness import Random
 from polyarch.core.records import Record
 from polyarch.core.rules import ProgressRule, RuleMethod, rules_of
@@ -94,6 +95,9 @@ class Job(Parameterised, abc.ABC):
     """Names of operations that may rightly hang or be refused for ever while other clients work."""
     eventual: ClassVar[frozenset[str]] = frozenset()
     """Names of verdicts of ``check`` that need only hold in the end: that of ``finally_ask`` replaces it."""
+    lagging: ClassVar[frozenset[str]] = frozenset()
+    """Names of verdicts that a stale answer to the audit violates falsely.  A run repeats its audit later
+    before it reports one of them."""
     runtime: ClassVar[str] = "sim"
     """The default runtime, unless ``--on`` is given."""
     figures_include_kills: ClassVar[bool] = True
@@ -225,6 +229,12 @@ class Job(Parameterised, abc.ABC):
     def figures(self, history: Sequence[Done], audit: Any) -> dict[str, Any]:
         """Further metrics from the history and the final state, by name."""
         return {}
+
+    @staticmethod
+    def headline(pictures: Mapping[str, Snapshot]) -> str:
+        """How far the job has come, from the pictures of the living nodes by address: the headline of a
+        watched run.  Empty if the operations that have succeeded tell that."""
+        return ""
 
     def conflict(self, history: Sequence[Done], audit: Any) -> Sequence[Done]:
         """If ``check`` found an error in the history: a minimal set of operations that contradict each other,

@@ -58,6 +58,9 @@ class Picture:
     state: Mapping[str, object] = dataclasses.field(default_factory=dict)
     """Values by name.  The first is written on or beside the node if there is room."""
     cells: Cells | None = None
+    news: str = ""
+    """What it did last that neither its role nor its links show, such as ``gives up on worker-3``.  A change
+    is an event."""
 
 
 class Snapshot(Record, omit_defaults=True):
@@ -72,6 +75,7 @@ class Snapshot(Record, omit_defaults=True):
     knows: dict[str, str | tuple[str, ...]] = {}
     state: dict[str, str] = {}
     cells: Cells | None = None
+    news: str = ""
 
 
 def has_picture(node: object) -> bool:
@@ -104,6 +108,7 @@ def snapshot_of(node: Any) -> Snapshot:
             knows={str(name): _addresses(to) for name, to in picture.knows.items()},
             state={str(name): _text(str(name), value) for name, value in picture.state.items()},
             cells=None if picture.cells is None else _copied(picture.cells),
+            news=_masked("", str(picture.news)[:1000]),
         )
     except Exception as error:
         return Snapshot(state={"picture() failed": _masked("", f"{type(error).__name__}: {error}")})

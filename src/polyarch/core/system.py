@@ -42,6 +42,7 @@ from polyarch.core.parameters import Parameterised
 from polyarch.core.pool import Pool
 from polyarch.core.records import Record
 from polyarch.core.relay import caller
+from polyarch.core.tradeoff import Tradeoff
 
 C = TypeVar("C", bound="Component")
 
@@ -384,9 +385,12 @@ class Architecture(Parameterised, abc.ABC):
     """Values of parameters that need fewer cores than the defaults; ``polyarch choose`` uses them."""
     metrics: ClassVar[dict[str, str]] = {}
     """Its own metrics: name to meaning and unit."""
+    tradeoff: ClassVar[Tradeoff | None] = None
+    """What it is about: where it wins, what it pays, and a scene that shows both."""
 
     def __init_subclass__(cls) -> None:
         super().__init_subclass__()
+        cls.tradeoff = vars(cls).get("tradeoff")  # a subclass may win and pay elsewhere
         if not isinstance(cls.jobs, tuple | list) or not all(isinstance(job, type) for job in cls.jobs):
             raise TypeError(f"{cls.__name__}.jobs takes classes, such as (Kv,), not {cls.jobs!r}")
 
@@ -498,6 +502,11 @@ class Architecture(Parameterised, abc.ABC):
         """The address of the most important node at the moment (a leader, a coordinator, the holder of a
         token), if there is one: faults can target it (``crash:leader@2-4``).  ``nodes``: the running nodes by
         address; on ``local`` those of one process, because processes are asked separately."""
+        return None
+
+    def locate(self, key: Any) -> tuple[float, str] | None:
+        """If an operation's first argument has a place on the viewer's ring: that place, from 0 to 1, and its
+        identifier, written like those of the nodes."""
         return None
 
     def term(self, node: Any) -> int:

@@ -102,7 +102,7 @@ FINDINGS = {
     50: "With majority quorums, {unknown@0} operations time out if a server crashes, and {unknown} if its "
         "machine falls silent; the slowest of the others then takes {latency max}.",
     52: "At their higher price per second, functions cost {cost_ratio@0} times as much as a server at one "
-        "request a second, {cost_ratio@2} times at 100, and {cost_ratio} times at 300.",
+        "request a second, {cost_ratio@2} times at 50, and {cost_ratio} times at 300.",
     53: "At 90 % load, p90 latency is {latency p90} if busy computers send work away, and {1.latency p90} "
         "if they do not.",
     54: "Moving the code transfers {payload} bytes. Fetching the data transfers {1.payload@0} for one "

@@ -14,8 +14,9 @@ from typing import Any, NamedTuple
 from polyarch.choosing.studies.sweep import Sweep
 from polyarch.experiment.results.run import Comparison, Spread
 from polyarch.report.complexity import complexity
-from polyarch.report.effects import case_of, distinct, effects, failures, plain, weighed, written
+from polyarch.report.effects import case_of, distinct, effects, failures, weighed, written
 from polyarch.report.figures import PER_CORE, number, several
+from polyarch.report.names import plain
 
 _CLEAR = 1.1
 """Figures that differ by less than this factor count as equal."""

@@ -20,13 +20,14 @@ from typing import NamedTuple
 
 from polyarch.choosing.studies.sweep import Sweep
 from polyarch.evidence.answers.spec import Shown
-from polyarch.evidence.labels import SHARES
 from polyarch.experiment.results.run import Comparison, RunRecord, Spread
 from polyarch.experiment.results.utilisation import FULL, fullest, in_words
 from polyarch.report.complexity import complexity
-from polyarch.report.effects import distinct, unit_of, weighed
-from polyarch.report.figures import PER_CORE, Figure, figures_of, latency_of_kind, number, several
+from polyarch.report.effects import distinct, weighed
+from polyarch.report.figures import CORES, PER_CORE, Figure, figures_of, latency_of_kind, number, several
+from polyarch.report.names import SHARES, unit_of
 from polyarch.report.sweep import figures_of_sweep, labels_of
+from polyarch.report.tradeoffs import declared_figures
 
 FIELD = re.compile(r"\{(?:(?P<who>\d)\.)?(?P<name>[\w ]+)(?:@(?P<at>\d))?(?::(?P<how>[a-z]+))?\}")
 _SHARE = "share"
@@ -77,17 +78,16 @@ def table_of(result: Sweep | Comparison, shown: Shown | None = None) -> Table:
         return Table(names or labels_of(result.architectures), distinct(result.axis.values), rows, {})
     runs = result.runs
     kinds = [latency_of_kind(kind) for kind in runs[0].latency_by_operation_ms or {}]
+    figures = (*figures_of(result), *weighed(result), *kinds, CORES, PER_CORE, *complexity(result))
     rows = {
         figure.name: row(figure, [[None if v is None else Spread.of([v])] for v in map(figure.value, runs)])
-        for figure in (*figures_of(result), *weighed(result), *kinds, _CORES, PER_CORE, *complexity(result))
+        for figure in (*declared_figures(result), *figures)
     }
-    phrases = {name: [_parts(result, at, name) for at in range(len(runs))] for name in ("spare", "vital")}
+    of_kills = ("spare", "vital") if result.blast_radius else ()
+    phrases = {name: [_parts(result, at, name) for at in range(len(runs))] for name in of_kills}
     if any(run.saturation_utilisation for run in runs):
         phrases["limit"] = [_limit(run) for run in runs]
     return Table(names or [run.architecture for run in runs], [""], rows, phrases)
-
-
-_CORES = Figure("cores", "", "low", lambda run: run.cores)
 
 
 def _limit(run: RunRecord) -> str:

@@ -6,13 +6,13 @@ import re
 
 from polyarch.choosing.studies.sweep import Sweep
 from polyarch.evidence.answers.spec import Shown
-from polyarch.evidence.labels import label
 from polyarch.evidence.sentences import table_of
 from polyarch.experiment.results.run import Comparison, RunRecord
 from polyarch.experiment.results.utilisation import fullest
 from polyarch.report.document import Grid, Row
 from polyarch.report.effects import case_of, in_case
 from polyarch.report.figures import PILES_UP, SATURATION, percent
+from polyarch.report.names import label
 
 _USUAL = ("latency p50", "messages per operation", "saturation throughput", "cores", "throughput per core")
 """The figures of a comparison that varies nothing, unless it names others."""

@@ -60,7 +60,9 @@ WORDS = {
     "vertical_distribution": "three_tier", "horizontal_distribution": "replicated", "layered": "three_tier",
     "application_layering": "three_tier", "centralized": "client_server",
     "server_cluster": "transport_switch",
-    "request_switching": "transport_switch", "request_dispatching": "transport_switch",
+    "finite_state_machine": "event_loop", "event_driven_server": "event_loop", "unstructured": "flooding",
+    "state_machine_replication": "raft", "replicated_state_machine": "raft",
+    "unstructured_overlay": "flooding", "structured_overlay": "chord", "dns_switching": "dns_round_robin",
     "transport_layer_switching": "transport_switch", "application_layer_switching": "application_switch",
     "round_robin_dns": "dns_round_robin", "edge_server": "edges", "cloud_computing": "functions",
     "grid_computing": "volunteers", "serverless_computing": "functions", "function_as_a_service": "functions",
@@ -86,6 +88,16 @@ TOPIC_WORDS = {
     "polyglot": "technology_diversity", "interoperability": "technology_diversity",
     "containerization": "isolation", "containerisation": "isolation", "p2p": "peer_to_peer",
     "decentralized": "peer_to_peer", "virtual_machine_migration": "live_migration",
+    "server_organization": "server_design", "erlang": "server_design", "flask": "server_design",
+    "stateful_versus_stateless": "server_state", "stateless_versus_stateful": "server_state",
+    "stateful_versus_stateless_servers": "server_state", "stateless_versus_stateful_servers": "server_state",
+    "scaling_up": "scaling_up_or_out", "scaling_out": "scaling_up_or_out",
+    "scaling_up_versus_scaling_out": "scaling_up_or_out",
+    "scaling_out_versus_scaling_up": "scaling_up_or_out",
+    "vertical_versus_horizontal_scaling": "scaling_up_or_out",
+    "horizontal_versus_vertical_scaling": "scaling_up_or_out",
+    "functional_decomposition": "splitting_functionality", "request_dispatching": "request_switching",
+    "spof": "single_point_of_failure",
 }  # fmt: skip
 """Words of textbooks, and the topics of ``polyarch answer`` that they lead to."""
 

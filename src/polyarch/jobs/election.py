@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 import msgspec
@@ -10,6 +11,7 @@ import msgspec
 from polyarch.core import Done, Job, Node, Operation, Random, Record, Verdict, Visit, parameter, rpc, settle
 from polyarch.core.errors import Failure
 from polyarch.core.job import ALL_BACK
+from polyarch.core.picture import Snapshot
 from polyarch.core.tasks import running_task
 
 AGREED = "all living participants name the same living leader"
@@ -56,6 +58,18 @@ class Election(Job):
     participants: int = parameter(
         1000, "range of the participant indexes in operations; larger indexes wrap around", least=1
     )
+
+    @staticmethod
+    def headline(pictures: Mapping[str, Snapshot]) -> str:
+        views = [name if one.role == "leader" else one.links.get("leader") for name, one in pictures.items()]
+        if not views:
+            return ""
+        leader, count = Counter(views).most_common(1)[0]
+        if not leader:
+            return "An election is under way."
+        who = f"All {count:,}" if count == len(views) else f"{count:,} of the {len(views):,}"
+        but = "" if leader in pictures else ", which is dead"
+        return f"{who} living processes follow the leader {leader}{but}."
 
     def visits(self, random: Random) -> Iterator[Visit]:
         while True:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+import math
+from collections.abc import Iterator, Mapping, Sequence
 from statistics import fmean
 from typing import Any
 
@@ -10,6 +11,7 @@ import msgspec
 
 from polyarch.core import Done, Job, Measure, Node, Operation, Random, Record, Verdict, Visit, parameter, rpc
 from polyarch.core.bulk import digest, digest_of
+from polyarch.core.picture import Snapshot
 
 LARGEST = 8_000_000
 """Maximum size of a piece in bytes: it has to fit into a message."""
@@ -115,6 +117,20 @@ class Files(Job):
         if self.size * 1e6 / self.pieces > LARGEST:
             least = -(-self.size * 10**6 // LARGEST)
             raise ValueError(f"--pieces takes at least {least} for {self.size} MB, not {self.pieces}")
+
+    @staticmethod
+    def headline(pictures: Mapping[str, Snapshot]) -> str:
+        rows = [one.cells.values for name, one in pictures.items() if one.cells and name.startswith("peer-")]
+        if not rows:
+            return ""
+        lacking = [row for row in rows if not all(row)]
+        if not lacking:
+            return f"All {len(rows):,} living peers have the whole file."
+        share = math.floor(100 * fmean(fmean(row) for row in lacking))
+        if len(lacking) == len(rows):
+            return f"The {len(rows):,} living peers have {share} % of the file, on average."
+        whole = f"The file has reached {len(rows) - len(lacking):,} of the {len(rows):,} living peers"
+        return f"{whole}; the rest have {share} % of it, on average."
 
     def visits(self, random: Random) -> Iterator[Visit]:
         while True:

@@ -54,6 +54,7 @@ class Kv(Job):
 
     port = KeyValue
     must_succeed = frozenset({"get", "put"})
+    lagging = frozenset({NOTHING_LOST})
     measures = (
         Measure("lost_keys", "{} keys lost an acknowledged write", better="low"),
         Measure("stale_reads", "{} reads were stale", better="low"),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Literal
 
 import msgspec
@@ -12,6 +12,7 @@ from polyarch.core.messages import rpc
 from polyarch.core.node import Node
 from polyarch.core.outcomes import Done
 from polyarch.core.parameters import parameter
+from polyarch.core.picture import Snapshot
 from polyarch.core.randomness import Random
 from polyarch.core.records import Record
 from polyarch.core.system import Verdict
@@ -110,6 +111,15 @@ class Membership(Job):
 
     async def prepare(self, client: Any) -> None:
         self.before = await client.present()
+
+    @staticmethod
+    def headline(pictures: Mapping[str, Snapshot]) -> str:
+        counts = [int(n) for one in pictures.values() if (n := one.state.get("members", "")).isdecimal()]
+        if not counts:
+            return ""
+        right = counts.count(len(counts))
+        who = f"All {right:,}" if right == len(counts) else f"{right:,} of the {len(counts):,}"
+        return f"{who} living members know that the group has {len(counts):,} members."
 
     def visits(self, random: Random) -> Iterator[Visit]:
         while True:

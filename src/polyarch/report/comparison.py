@@ -13,7 +13,6 @@ from polyarch.report import contestants, silence
 from polyarch.report.charts import Axis, Bar, Line, bars, lines
 from polyarch.report.complexity import complexity
 from polyarch.report.document import Cell, Document, Grid, Picture, Row
-from polyarch.report.effects import plain
 from polyarch.report.figures import (
     CLIENTS,
     FIGURES,
@@ -43,7 +42,9 @@ from polyarch.report.figures import (
     warnings,
     write,
 )
+from polyarch.report.names import plain, unit_of
 from polyarch.report.predicting import predictions
+from polyarch.report.tradeoffs import gaps_of, widest
 from polyarch.report.verdict import answer, in_own_words, run_answer, stop, targets, weaknesses
 
 
@@ -187,7 +188,11 @@ def _columns(c: Comparison, *, wide: bool = False) -> list[Grid]:
     speed = {f"{kind}\nlatency (ms)": latency_of_kind(kind) for kind in main_kinds(runs)}
     speed |= {f"{tail.name.removeprefix('latency ')} (ms)": tail} if tail else {}
     own = [f for f in map(measured, c.measures) if any(f.value(run) for run in runs)]
-    speed |= {textwrap.fill(plain(f.name) + f" ({f.unit})" * bool(f.unit), 20): f for f in own}
+    if (gap := widest(gaps_of(c))) and gap.figure.name not in [
+        f.name for f in (*own, *load.values(), *speed.values())
+    ]:
+        own.append(gap.figure)
+    speed |= {textwrap.fill(plain(f.name) + f" ({unit_of(f)})" * bool(unit_of(f)), 20): f for f in own}
     means = "Latencies by kind are means." * bool(main_kinds(runs))
     saturated = any(SATURATION.value(run) for run in runs)
     busy = "Only busy cores are counted." * (c.runtime != "sim" and any(map(PER_CORE.value, runs)))

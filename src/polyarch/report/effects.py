@@ -16,80 +16,15 @@ from typing import NamedTuple
 from polyarch.choosing.studies.sweep import Sweep
 from polyarch.experiment.results.run import Comparison, RunRecord, Spread
 from polyarch.report.figures import Figure, differ, figures_of, number, several
+from polyarch.report.names import plain, unit_of
 from polyarch.report.sweep import figures_of_sweep, labels_of
 
-_PLAIN = {
-    "cold_share": "share of cold starts",
-    "cold_p50_ms": "median latency with a cold start",
-    "cold_p99_ms": "p99 latency with a cold start",
-    "warm_p99_ms": "p99 latency without one",
-    "gb_seconds": "paid GB-seconds",
-    "gb_seconds_of_a_server": "GB-seconds of a server",
-    "cost_ratio": "cost relative to a server",
-    "break_even_rate": "rate above which a server is cheaper",
-    "waiting_paid_share": "share paid for waiting",
-    "failed": "failed operations",
-    "unknown": "operations of unknown outcome",
-    "latency p50": "median latency",
-    "latency p90": "p90 latency",
-    "latency p99": "p99 latency",
-    "latency max": "maximum latency",
-    "sessions_lost": "lost sessions",
-    "side_1_answered put": "share of writes answered on the smaller side",
-    "side_1_answered get": "share of reads answered on the smaller side",
-    "side_2_answered put": "share of writes answered on the other side",
-    "largest_component": "share that is still connected",
-    "missing": "missing events",
-    "repeated": "repeated events",
-    "reordered": "reordered events",
-    "reordered_in_key": "events reordered within their key",
-    "outdated": "share of outdated answers",
-    "found_share": "share found in caches",
-    "last_client_s": "time until the last client has the file",
-    "first_client_s": "time until the first client has the file",
-    "seconds_to_last": "time until the last member has the message",
-    "drain_s": "time until the last event is processed",
-    "worst_region_ms": "median latency of the worst region",
-    "in_doubt_longest_s": "time in doubt",
-    "longest_time_without_s": "time without a leader",
-    "sum_s": "time of a sum",
-    "wait_s": "time that tasks wait",
-    "selfish_wait_s": "time that tasks of the selfish user wait",
-    "agreed_again_after_s": "time until the copies agree again",
-    "sessions_held": "sessions that a server holds",
-    "double_spent": "share of attacks that succeed",
-    "wrongly_dead": "living members declared dead",
-    "wrong": "share of wrong answers",
-    "wasted": "tasks assigned per necessary task",
-    "banned": "liars caught",
-    "questions": "queries per request",
-    "payload": "bytes per survey",
-    "home_payload": "bytes per survey on the home's link",
-    "call_us": "time of a call",
-    "intruders_done": "hostile programs that were not stopped",
-    "free_riders_s": "time until free riders have the file",
-    "strategic_s": "time until strategic clients have the file",
-    "givers_s": "time until the other clients have it",
-}
-"""Phrases for figures whose names are not clear enough; the others are called by their names."""
 _CASES = {"rate": "{} operations a second", "latency": "links of {}"}
 """Phrases for the values of varied parameters, unless they are counts."""
-_UNITS = {"_s": "s", "_ms": "ms", "_us": "us", "_bytes": "bytes"}
 _WORTH = 1.1
 """Minimum factor for a difference that is mentioned."""
 _MOST = 3
 """Maximum number of figures in one sentence."""
-
-
-def plain(name: str) -> str:
-    """The name of a figure in sentences: ``hops``, ``median latency``."""
-    return _PLAIN.get(name) or re.sub(r"_[mu]?s$", "", name).replace("_", " ")
-
-
-def unit_of(figure: Figure) -> str:
-    """The unit of an architecture's own metric, which is part of its name."""
-    ending = re.search(r"(?<!_of)_([mu]?s|bytes)$", figure.name)
-    return figure.unit or (_UNITS[ending[0]] if ending else "")
 
 
 def _many(name: str) -> bool:

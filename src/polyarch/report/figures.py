@@ -146,6 +146,8 @@ CLIENTS = Figure(
     lambda run: run.throughput_per_s if run.clients is not None else None,
 )  # fmt: skip
 """Only for a closed loop: an open loop determines the throughput itself."""
+MESSAGES = _cost("messages")
+CORES = Figure("cores", "", "low", lambda run: run.cores)
 PROCESSOR = Figure("processor time per operation", "ms", "low", _processor)
 PERCENTILES = (_latency("p99"), _latency("p90"), _latency("p50"))
 """Latency figures, the most meaningful first."""
@@ -163,7 +165,7 @@ FIGURES: tuple[Figure, ...] = (
     Figure("failed", "", "low", lambda run: run.operations.failed),
     Figure("unknown", "", "low", lambda run: run.operations.unknown),
     Figure("backlog growth", "%", None, lambda run: _piles_up(run.backlog)),
-    _cost("messages"),
+    MESSAGES,
     _cost("bytes"),
     _cost("hops", "message delays"),  # "hops" are those of an overlay: peers that forward a lookup
     PROCESSOR,
@@ -349,6 +351,10 @@ def unsaturated(runs: Sequence[RunRecord]) -> list[str]:
         f"Maximum throughput is not compared, because it would take up to {number(max(heavy))} clients; "
         "set --clients, or a higher --handler-cost."
     ]
+
+
+PILING = "requests are answered before their work is done, and that work piles up"
+"""Why a system cannot sustain a throughput that was measured."""
 
 
 def unsustained(runs: Sequence[RunRecord]) -> list[str]:

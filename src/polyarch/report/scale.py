@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
-from itertools import compress
+from itertools import compress, repeat
 
-from polyarch.choosing.studies.scale import Coefficient, Scale, ScaleLaw
+from polyarch.choosing.studies.scale import Coefficient, Scale, ScaleLaw, ScalePoint
 from polyarch.experiment.measure.scalability import usl
 from polyarch.experiment.results.backlog import grows
 from polyarch.experiment.results.limits import Capacity
@@ -14,7 +14,7 @@ from polyarch.experiment.results.run import Spread
 from polyarch.experiment.results.utilisation import in_words
 from polyarch.report.charts import Axis, Line, lines
 from polyarch.report.document import Cell, Document, Grid, Picture
-from polyarch.report.figures import counted, number, percent
+from polyarch.report.figures import PILING, counted, number, percent
 from polyarch.report.limits import (
     HELPS,
     disturbances,
@@ -34,6 +34,10 @@ _BADLY = 0.1
 _NOTHING = 0.05
 """Total loss to contention and coherence below which there is no limit to report."""
 _FAILS = 0.01
+_LINEAR = 0.9
+"""The share of linear growth that still counts as linear."""
+_NEARLY = 0.85
+"""The same, if the rounds scatter enough to reach it."""
 _MORE = 1.1
 """Factor for better than linear scaling: throughput per node at a large size, relative to a small one."""
 
@@ -63,8 +67,7 @@ def _measured(scale: Scale) -> str:
     notes += _overloads(scale)
     if law.one_per_s.low is None:
         notes.append("One round of three sizes cannot show how certain this is.")
-    found = _level(scale) if scale.bottleneck is not None else _curve(scale)
-    return " ".join([f"{scale.architecture} {found}{_limit(scale)}.", *notes])
+    return " ".join([f"{scale.architecture} {_curve(scale)}{_limit(scale)}.", *notes])
 
 
 def _overloads(scale: Scale) -> list[str]:
@@ -75,7 +78,7 @@ def _overloads(scale: Scale) -> list[str]:
         )
     if behind := [p for p in scale.points if grows(p.backlog)]:
         sizes = ", ".join(str(p.size) for p in behind)
-        notes.append(f"At {_name(scale)} = {sizes} it cannot sustain that load: accepted work piles up.")
+        notes.append(f"At {_name(scale)} = {sizes} it cannot sustain that load: {PILING}.")
     return notes
 
 
@@ -136,40 +139,54 @@ def _counted(n: int, scale: Scale) -> str:
     return f"{n:,} {name.removesuffix('s') if n == 1 and len(name) > 1 else name}"
 
 
-def _level(scale: Scale) -> str:
-    """For a curve that is linear and then flat."""
-    b = scale.bottleneck
-    assert b is not None
-    least, most = scale.points[0].size, scale.points[-1].size
-    to = min(most, math.floor(b.cap_per_s / b.one_per_s / 0.9))
-    if to <= least:
-        return f"handles {number(b.cap_per_s)}/s with {_counted(least, scale)}, and no more with {most:,}"
-    return f"scales linearly to {_counted(to, scale)}, then stays at {number(b.cap_per_s)}/s"
+def _shares(scale: Scale) -> list[float]:
+    """For each size, its throughput relative to linear growth from the smallest size."""
+    least = scale.points[0]
+    each = least.throughput_per_s.median / least.size
+    return [point.throughput_per_s.median / (point.size * each) for point in scale.points]
+
+
+def _linear_to(scale: Scale) -> ScalePoint:
+    """The largest size up to which the table shows linear growth."""
+    least = linear = scale.points[0]
+    for point, share in zip(scale.points, _shares(scale)):
+        at_best = point.throughput_per_s.high * least.size / (least.throughput_per_s.low * point.size)
+        if round(share, 2) < _LINEAR and (share < _NEARLY or at_best < _LINEAR):
+            break
+        linear = point
+    return linear
+
+
+def _per_s(point: ScalePoint) -> str:
+    return f"{number(point.throughput_per_s.median)}/s"
 
 
 def _curve(scale: Scale) -> str:
-    """The linear range and the peak, according to the law."""
-    law, least, most = _law(scale), scale.points[0], scale.points[-1]
-    one, all_ = least.throughput_per_s, most.throughput_per_s
-    times = all_.median / one.median * least.size / most.size
-    if times > _MORE and all_.low * least.size > one.high * most.size:
+    """The linear range and the peak.  Every figure is one of the table; the fit only decides the words."""
+    least, most, linear_to = scale.points[0], scale.points[-1], _linear_to(scale)
+    times = _shares(scale)[-1]
+    if times > _MORE and most.throughput_per_s.low * least.size > least.throughput_per_s.high * most.size:
         many, few = _counted(most.size, scale), least.size
         return f"scales better than linearly: each of {many} handles {times:.2g} times as much as with {few}"
-    to = math.inf if law.linear_to is None else math.floor(law.linear_to)
-    if to >= most.size:
-        many, load = _counted(most.size, scale), number(all_.median)
-        return f"scales linearly to {many}, the most that was measured ({load}/s)"
-    linear = (
-        f"scales linearly to {_counted(int(to), scale)}" if to > least.size else "scales less than linearly"
-    )
-    peak = law.peak
-    if peak is None or (peak.low is not None and peak.high is None) or peak.value > most.size:
-        return f"{linear}, and reaches {number(all_.median)}/s with {most.size:,}"
-    top = number(law.one_per_s.value * usl(peak.value, law.contention.value, law.coherence.value))
-    if to <= least.size and round(peak.value) <= least.size:
-        return f"handles the most with {_counted(least.size, scale)} ({top}/s), and less with more"
-    where = f"about {round(peak.value):,}{_interval(peak, whole=True)}"
-    return f"{linear}, peaks at {top}/s with {where}, and falls from there"
+    if linear_to is most:
+        return f"scales linearly to {_counted(most.size, scale)}, the most that was measured ({_per_s(most)})"
+    peak = max(scale.points, key=lambda point: point.throughput_per_s.median)
+    falls = peak.throughput_per_s.median > _MORE * most.throughput_per_s.median
+    if peak is least and falls:
+        return f"handles the most with {_counted(least.size, scale)} ({_per_s(least)}), and less with more"
+    if peak.throughput_per_s.median <= _MORE * least.throughput_per_s.median:
+        return (
+            f"gains little from more {_name(scale)}: it handles {_per_s(least)} with {least.size:,}, "
+            f"and {_per_s(most)} with {most.size:,}"
+        )
+    linear = f"scales linearly to {_counted(linear_to.size, scale)}"
+    if linear_to is least:
+        linear = "scales less than linearly"
+    if falls:
+        return f"{linear}, peaks at {_per_s(peak)} with {peak.size:,}, and falls from there"
+    if scale.bottleneck is not None:
+        return f"{linear}, then stays at {_per_s(most)}"
+    return f"{linear}, and reaches {_per_s(most)} with {most.size:,}"
 
 
 def _limit(scale: Scale) -> str:
@@ -194,12 +211,10 @@ def _limit(scale: Scale) -> str:
     return f", limited by {why}" if main.low is None or main.low > 0 else "; what limits it is not certain"
 
 
-def _interval(c: Coefficient, *, whole: bool = False) -> str:
-    if c.low is None or (whole and c.high is not None and round(c.low) == round(c.high)):
+def _interval(c: Coefficient) -> str:
+    if c.low is None:
         return ""
-    low, high = (
-        "no end" if end is None else f"{round(end):,}" if whole else f"{end:.3g}" for end in (c.low, c.high)
-    )
+    low, high = ("no end" if end is None else f"{end:.3g}" for end in (c.low, c.high))
     return f" ({low} to {high})"
 
 
@@ -209,16 +224,16 @@ def _interval(c: Coefficient, *, whole: bool = False) -> str:
 def scale_document(scale: Scale) -> Document:
     """The document, from the answer to the law."""
     law, rows = scale.law, []
-    for p in scale.points:
-        x, one = p.throughput_per_s, law.one_per_s.value if law else 0.0
-        if scale.service and scale.points[0].saturated:
-            one = scale.points[0].throughput_per_s.median / scale.points[0].size
+    has_shares = law is not None or (scale.service and scale.points[0].saturated)
+    shares = map(percent, _shares(scale)) if has_shares else repeat("")
+    for p, share in zip(scale.points, shares):
+        x = p.throughput_per_s
         spread = f" ± {number(float(f'{x.plus_minus:.2g}'))}" if len(x.runs) > 1 else ""
         latency, cost = p.latency_ms, p.cost_per_operation
         rows.append([
             str(p.size),
             number(x.median) + spread if p.saturated else f"more than {number(x.median)}",
-            percent(x.median / (p.size * one)) if one else "",
+            share,
             number(latency.p99) if latency and latency.p99 is not None else "",
             number(cost.messages) if cost and cost.messages is not None else "",
             number(p.clients),
@@ -237,10 +252,13 @@ def scale_document(scale: Scale) -> Document:
         answer=[
             *targets({_counted(p.size, scale): p.targets for p in scale.points}),
             scale.sentence or scale_sentence(scale),
+            *filter(None, [scale.tradeoff]),
+            *["The suggested command measures these figures at each size."] * bool(scale.tradeoff_command),
             *filter(None, [scale.costs]),
             *errors_of(scale.predicted, (one.target for p in scale.points for one in p.targets)),
         ],
         brief=[Grid("Throughput by size", names, rows, texts=0)],
+        commands=[*filter(None, [scale.tradeoff_command])],
         warnings=disturbances(scale.capacity),
         opening=limit_map(scale.capacity, scale.points[0].nodes) if scale.capacity else None,
         pictures=[*([load_picture(scale.capacity)] if scale.capacity else []), *scale_pictures(scale)],
@@ -269,9 +287,10 @@ def scale_pictures(scale: Scale) -> list[Picture]:
     if law.peak is not None and end < law.peak.value <= 3 * end:
         end = math.ceil(1.2 * law.peak.value)
     curve = [sizes[0] * (end / sizes[0]) ** (i / 60) for i in range(61)]
-    one, level = law.one_per_s.value, scale.bottleneck
+    one, level = scale.points[0].throughput_per_s.median / sizes[0], scale.bottleneck
     if level is None:
-        name, fitted = "law", [one * usl(n, law.contention.value, law.coherence.value) for n in curve]
+        gains = (usl(n, law.contention.value, law.coherence.value) for n in curve)
+        name, fitted = "law", [law.one_per_s.value * gain for gain in gains]
     else:
         name, fitted = "bottleneck", [min(n * level.one_per_s, level.cap_per_s) for n in curve]
     measured = [p.throughput_per_s for p in scale.points]
@@ -291,7 +310,7 @@ def scale_pictures(scale: Scale) -> list[Picture]:
             ],
         ),
         lines(
-            "Share of linear growth", "1: each handles as much as one alone.", x, Axis(""),
+            "Share of linear growth", "1: each handles as much as at the smallest size.", x, Axis(""),
             [
                 _line("measured", sizes, parts, 0),
                 Line(name, curve, [f / (n * one) for n, f in zip(curve, fitted)], 1, dash="6 4"),

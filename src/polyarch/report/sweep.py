@@ -43,6 +43,7 @@ from polyarch.report.figures import (
     warnings,
 )
 from polyarch.report.predicting import errors_of, sources
+from polyarch.report.tradeoffs import Gap, contrast, declared, message_count, price, widest
 from polyarch.report.verdict import inconclusive, targets
 
 _SURE = 0.95
@@ -219,6 +220,33 @@ def _sentences(sweep: Sweep, figures: Sequence[Figure], chosen: Figure | None) -
     return [text for text in texts if text] or [few]
 
 
+def _gaps(sweep: Sweep) -> list[Gap]:
+    """The messages of an operation and the architectures' declared figures, each where it differs most."""
+    names = [*declared(point.runs[0] for point in sweep.points)]
+    names += [figure.name for figure in message_count(sweep.measures)]
+    gaps = []
+    for figure in (one for one in figures_of_sweep(sweep) if one.name in names):
+        at_each = []
+        for value in reversed(sweep.axis.values):
+            points = [p for p in sweep.points if p.value == value and p.correct and figure.name in p.figures]
+            if len(points) > 1:
+                medians = {point.architecture: point.figures[figure.name].median for point in points}
+                at_each.append(Gap(figure, medians, f" at {sweep.axis.parameter} = {value}"))
+        gaps += sorted(at_each, key=Gap.factor, reverse=True)[:1]
+    return gaps
+
+
+def _judgement(sweep: Sweep, gaps: Sequence[Gap]) -> list[str]:
+    """The largest difference, then the winners, then the price of the one that is named first."""
+    said, gap = list(sweep.sentences[:2]), widest(gaps)
+    by = (f for f in figures_of_sweep(sweep) if said and said[0].startswith(f"By {f.name},"))
+    figure = next(by, None)
+    leaders = _leaders(sweep, figure)[-1] if figure and figure.better else []
+    others = [one for one in gaps if figure is None or one.figure.name != figure.name]
+    paid = price(leaders[0], others, gap) if len(leaders) == 1 else ""
+    return [*([contrast(gap)] if gap else []), *said, *filter(None, [paid])]
+
+
 def _certain(sweep: Sweep, figure: Figure) -> bool:
     found = [b for b in sweep.break_even if b.figure == figure.name]
     return bool(found) and all(b.share is None or b.share >= _SURE for b in found)
@@ -312,9 +340,12 @@ def sweep_document(sweep: Sweep) -> Document:
     axis, judged = sweep.axis, sweep.sentences
     unit = f" ({axis.unit})" if axis.unit else ""
     own = [measure.name for measure in sweep.measures if len(sweep.architectures) == 1]
+    gaps = _gaps(sweep)
+    about = [gap.figure.name for gap in filter(None, [widest(gaps)])]
+    about += declared(point.runs[0] for point in sweep.points if len(sweep.architectures) == 1)
     main = [
         name
-        for name in dict.fromkeys([*own, *_first(sweep), *(b.figure for b in sweep.break_even)])
+        for name in dict.fromkeys([*about, *own, *_first(sweep), *(b.figure for b in sweep.break_even)])
         if _moves(sweep, name)
     ] or [name for name in _first(sweep) if any(name in point.figures for point in sweep.points)]
     wrong = [
@@ -358,10 +389,10 @@ def sweep_document(sweep: Sweep) -> Document:
             *(f"{name} does not depend on {axis.parameter}" for name in sweep.unaffected),
             *filter(None, [sweep.placement]),
         ]),
-        answer=(*wrong[:3], *met, *lost, *judged[:2], *behind[:3],
+        answer=(*wrong[:3], *met, *lost, *_judgement(sweep, gaps), *behind[:3],
                 *unsure[:3], *errors_of(predicted, aims), *sources([p.runs[0] for p in sweep.points])),
         warnings=warnings([run for point in sweep.points for run in point.runs]),
-        brief=[figures_grid(sweep, main[: 5 if own else 3])] if main else [],
+        brief=[figures_grid(sweep, main[: 5 if own else 3 + len(about)])] if main else [],
         pictures=sweep_pictures(sweep),
         details=[
             figures_grid(sweep),

@@ -28,6 +28,7 @@ from polyarch.report.figures import (
     CLIENTS,
     PER_CORE,
     PERCENTILES,
+    PILING,
     PROCESSOR,
     SATURATION,
     Figure,
@@ -47,6 +48,7 @@ from polyarch.report.figures import (
     write,
 )
 from polyarch.report.own_system.setups import WORKS, breakage
+from polyarch.report.tradeoffs import Gap, contrast, gaps_of, price, widest
 
 _SCATTERED = 0.1
 """Relative variation above which a figure is given with its range."""
@@ -72,10 +74,10 @@ def answer(comparison: Comparison) -> tuple[str, ...]:
         speed = f": {told}" if (told := "; ".join(_speed(right[0]))) else ""
         ranking = [f"Only {right[0].architecture} violates nothing{speed}."]
     else:
-        ranking = _ranking(right, comparison.measures)
-    price = [*_cheapest(right), *unsustained(right), *_otherwise(comparison)]
+        ranking = _ranking(right, comparison.measures, gaps_of(comparison))
+    costs = [*_cheapest(right), *unsustained(right), *_otherwise(comparison)]
     unsure = [said for run in runs for said in inconclusive(run.architecture, [run])]
-    return (*wrong, *met, *ranking, *price, *_survival(comparison), *_not_killed(comparison), *unsure)
+    return (*wrong, *met, *ranking, *costs, *_survival(comparison), *_not_killed(comparison), *unsure)
 
 
 def inconclusive(name: str, runs: Sequence[RunRecord]) -> list[str]:
@@ -123,9 +125,10 @@ def targets(judged: Mapping[str, Sequence[Judged]]) -> list[str]:
 # -- the best -------------------------------------------------------------------------------------------
 
 
-def _ranking(runs: Sequence[RunRecord], measures: Sequence[Measure]) -> list[str]:
+def _ranking(runs: Sequence[RunRecord], measures: Sequence[Measure], gaps: Sequence[Gap]) -> list[str]:
     """Ranking by maximum load if that was measured, otherwise by the first of the job's own figures that
-    differs; and the fastest one, if that is another."""
+    differs; and the fastest one, if that is another.  The largest difference comes first, and the winner's
+    price last."""
     if len(runs) < 2:
         return [f"{line[0].upper()}{line[1:]}." for run in runs if (line := "; ".join(_speed(run)))]
     load = next((f for f in (SATURATION, CLIENTS) if any(f.value(run) for run in runs)), None)
@@ -143,12 +146,17 @@ def _ranking(runs: Sequence[RunRecord], measures: Sequence[Measure]) -> list[str
     ahead = best(first, runs) if first else frozenset()
     by_kind = {kind: best(latency_of_kind(kind), runs) for kind in kinds}
     if fastest := _fastest(by_kind if len(kinds) > 1 or quick is None else {}, runs):
-        return said if set(by_kind.values()) == {ahead} else [*said, fastest]
-    if quick and (not first or (len(fast := best(quick, runs)) == 1 and fast != ahead)):
+        said += [] if set(by_kind.values()) == {ahead} else [fastest]
+    elif quick and (not first or (len(fast := best(quick, runs)) == 1 and fast != ahead)):
         said.append(_best(quick, runs))
     elif not first and kinds:
         said.append(_best(latency_of_kind(kinds[-1]), runs))
-    return said
+    winners = ahead or (frozenset().union(*by_kind.values()) if fastest or not quick else best(quick, runs))
+    gap = widest(gaps)
+    if gap is not None and first is not None and gap.figure.name == first.name:
+        gap = None  # the ranking has its values
+    paid = price(runs[min(winners)].architecture, gaps, gap) if len(winners) == 1 else ""
+    return [*([contrast(gap)] if gap else []), *said, *filter(None, [paid])]
 
 
 def _fastest(by_kind: Mapping[str, frozenset[int]], runs: Sequence[RunRecord]) -> str:
@@ -252,7 +260,9 @@ def _otherwise(comparison: Comparison) -> list[str]:
     said = []
     for one in comparison.rematches:
         figures = f"({number(one.rival_per_s)}/s against {number(one.leader_per_s)}/s)"
-        figures += f", but {several(one.unsustained)} cannot sustain that" if one.unsustained else ""
+        if one.unsustained:
+            who = "neither can" if one.unsustained[1:] else f"{one.unsustained[0]} cannot"
+            figures += f", but {who} sustain that: {PILING}"
         if one.rival_per_s > _CLEAR * one.leader_per_s:
             said.append(f"With {one.change}, {one.rival} handles more than {one.leader} {figures}.")
         elif _CLEAR * one.rival_per_s > one.leader_per_s and ahead and one.rival not in ahead:
@@ -315,10 +325,8 @@ def _survival(comparison: Comparison) -> list[str]:
     if len(sturdy) == many:
         return [f"{all_} survive{'s' if many == 1 else ''} the loss of any one process.", *partly, *silent]
     if sturdy:
-        survive, price = (
-            ("survive", "") if sturdy[1:] else ("survives", _price_of(sturdy[0], comparison.runs))
-        )
-        return [f"Only {several(sturdy)} {survive} the loss of any one process{price}.", *partly, *silent]
+        survive, cost = ("survive", "") if sturdy[1:] else ("survives", _price_of(sturdy[0], comparison.runs))
+        return [f"Only {several(sturdy)} {survive} the loss of any one process{cost}.", *partly, *silent]
     first, *others = weak.values()
     if common := [role for role in first if all(role in roles for roles in others)]:
         none = {1: f"{all_} does not survive", 2: "Neither survives"}.get(

@@ -166,6 +166,10 @@ class Scale(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
     costs: str = ""
     """As in a ``RunRecord``."""
     sentence: str = ""
+    tradeoff: str = ""
+    """What the architecture declares to be about."""
+    tradeoff_command: str = ""
+    """The comparison that measures that at the same sizes, if the table does not show it."""
     environment: Environment
     interrupted: bool = False
     """Whether Ctrl-C ended it before all sizes were measured in all rounds."""

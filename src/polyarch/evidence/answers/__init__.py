@@ -6,8 +6,8 @@ contains only the questions: which architectures, what is varied, which figures.
 an answer takes seconds; the laws (``polyarch laws``) compare the same figures with theory at the sizes of the
 papers.
 
-There is a file for each family of the catalogue.  An architecture without an entry is compared with the
-simplest one for its job.
+There is a file for each family of the catalogue.  The last comparison of each architecture measures its
+``tradeoff``.  One with neither is compared with the simplest one for its job.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ import sys
 from collections.abc import Sequence
 
 from polyarch.core import Architecture
-from polyarch.evidence.answers.spec import Shown, beside
+from polyarch.evidence.answers.spec import Shown, beside, traded
 from polyarch.experiment import catalogue
 
 QUESTIONS = {
@@ -40,10 +40,12 @@ SIMPLEST = {
 def answers_of(kind: type[Architecture], called: str = "") -> Sequence[Shown]:
     """The comparisons that answer an architecture's question; ``called``: the path of a user's own
     architecture."""
-    if kind.name in ANSWERS:
-        return ANSWERS[kind.name]
     job = catalogue.offered(kind)[0].name
-    return (beside(job, called or kind.name, SIMPLEST.get(job, kind.name)),)
+    is_built_in = catalogue.architectures().get(kind.name) is kind
+    declared = (traded(job, called or kind.name, kind.tradeoff),) if kind.tradeoff else ()
+    if is_built_in and kind.name in ANSWERS:
+        return (*ANSWERS[kind.name], *declared)
+    return declared or (beside(job, called or kind.name, SIMPLEST.get(job, kind.name)),)
 
 
 ANSWERS: dict[str, Sequence[Shown]] = {

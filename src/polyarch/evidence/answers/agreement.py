@@ -99,7 +99,7 @@ _ELECTION = Shown(
     "The leader is killed: what does it take until all others follow a new one?  Links take 5 ms, and each "
     "process checks the leader every 200 ms, so a larger group notices sooner",
     "election", "bully,chang_roberts", "nodes=4,16,64", ("messages_per_change", "longest_time_without_s"),
-    {"fault": "crash:leader@1-5", "duration": "6", "latency": "5ms"}, "{} processes",
+    {"fault": "crash:leader@1-5", "duration": "6", "latency": "5ms", "rounds": "9"}, "{} processes",
     names=("bully", "ring (Chang and Roberts)"),
     says="Bully gives all of 64 processes a new leader {longest_time_without_s} after the old one's crash; "
     "it costs {messages_per_change} messages, where an election on a ring needs {1.messages_per_change}.",
@@ -168,7 +168,7 @@ ANSWERS: dict[str, Sequence[Shown]] = {
             "What if the coordinator crashes?",
             "bank", "two_phase_commit", "fault=crash:coordinator@0.5-1,crash:coordinator@0.5-2.5",
             ("in_doubt_longest_s", "latency max"),
-            {"duration": "3", "latency": "10ms", "accounts": "1000", "totals": "0"},
+            {"duration": "3", "latency": "10ms", "accounts": "1000", "totals": "0", "rate": "400"},
             columns=("down for 0.5 s", "down for 2 s"),
             says="Shards that have voted are blocked, and keep their locks until the coordinator has "
             "restarted: for {in_doubt_longest_s@0} if it is down for half a second, and for "

@@ -6,11 +6,11 @@ from collections.abc import Sequence
 
 from polyarch.evidence.answers.spec import ATTACK, FILES, Shown
 
-_SERVERS = (
+SERVERS = (
     Shown(
         "At which load do users have to wait?  Every tenth request waits 10 ms for a disk",
         "compute", "single_threaded,thread_per_connection,thread_pool,event_loop", "rate=100,400,800",
-        ("latency p90", "refused_share"), {"duration": "3"},
+        ("latency p90", "refused_share"), {"duration": "12"},
         says="At 800 requests a second, p90 latency is {latency p90} with one thread, {2.latency p90} with "
         "a pool, and {3.latency p90} with an event loop.",
     ),
@@ -23,7 +23,7 @@ _SERVERS = (
     ),
 )  # fmt: skip
 
-_SESSIONS = (
+SESSIONS = (
     Shown(
         "One of three servers is killed: how many sessions are lost, and what does an operation cost?",
         "session", "stateful_servers,soft_state,signed_cookies,session_store", "users=20,80",
@@ -65,12 +65,12 @@ _BYTES_SAY = {
 
 ANSWERS: dict[str, Sequence[Shown]] = {
     "single_threaded": (
-        _SERVERS[0].saying(
+        SERVERS[0].saying(
             "While one request waits for a disk, all others wait too: at 800 requests a second it refuses "
             "{refused_share} of them, and p90 latency is {latency p90}, against {3.latency p90} for an "
             "event loop."
         ),
-        _SERVERS[1],
+        SERVERS[1],
     ),
     "event_loop": (
         Shown(
@@ -80,7 +80,7 @@ ANSWERS: dict[str, Sequence[Shown]] = {
             says="An event loop uses one core: on a machine with four it handles {saturation throughput}, "
             "where a pool of threads handles {1.saturation throughput}.",
         ),
-        *_SERVERS,
+        *SERVERS,
     ),
     "thread_per_connection": (
         Shown(
@@ -92,7 +92,7 @@ ANSWERS: dict[str, Sequence[Shown]] = {
             "latency reaches {latency p50}, against {1.latency p50} for a pool, which refuses "
             "{1.refused_share} of them.",
         ),
-        *_SERVERS,
+        *SERVERS,
     ),
     "thread_pool": (
         Shown(
@@ -102,10 +102,10 @@ ANSWERS: dict[str, Sequence[Shown]] = {
             says="A pool runs out of threads when they block: as the waits grow from 10 to 500 ms, its "
             "median latency {latency p50:rises}, where an event loop has {1.latency p50}.",
         ),
-        *_SERVERS,
+        *SERVERS,
     ),
-    **{name: (_SESSIONS[0].saying(says), _SESSIONS[1]) for name, says in _SESSIONS_SAY.items()},
-    **{name: (_SESSIONS[1].saying(says), _SESSIONS[0]) for name, says in _BYTES_SAY.items()},
+    **{name: (SESSIONS[0].saying(says), SESSIONS[1]) for name, says in _SESSIONS_SAY.items()},
+    **{name: (SESSIONS[1].saying(says), SESSIONS[0]) for name, says in _BYTES_SAY.items()},
     "io_module": (
         Shown(
             "What does a call take, if the module is a function, a thread, a process or a socket away?",

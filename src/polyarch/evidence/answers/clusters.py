@@ -50,9 +50,9 @@ ANSWERS: dict[str, Sequence[Shown]] = {
             "Clients keep their connections open: how evenly are four servers loaded?",
             "compute", "transport_switch,application_switch", "clients=2,5,32", ("load_imbalance",),
             {"duration": "0.9", "blocks": "0"}, "{} connections",
-            says="It balances connections, not requests, so a few long-lived connections load the servers "
-            "unevenly: with five, the busiest server gets {load_imbalance@1} times the mean load, against "
-            "{1.load_imbalance@1} times behind a switch that balances each request.",
+            says="A transport-layer switch balances connections, not requests, so a few long-lived ones load "
+            "the servers unevenly: with five, the busiest server gets {load_imbalance@1} times the mean "
+            "load, against {1.load_imbalance@1} times behind a switch that balances each request.",
         ),
     ),
     "dns_round_robin": (
@@ -62,8 +62,8 @@ ANSWERS: dict[str, Sequence[Shown]] = {
             ("failed", "load_imbalance", "messages per operation"),
             {"duration": "4", "answers": "1", "domains": "50", "fault": "crash:server-0@1-3"},
             "a TTL of {} s",
-            says="Clients keep using a dead server's address while it is cached: with a TTL of 0 to 10 s, "
-            "failed requests {failed:rise}.",
+            says="Clients keep using a dead server's address while it is cached: with a TTL of 10 s, "
+            "{failed} requests fail in the two seconds for which one of four servers is down.",
         ),
     ),
     "service_mapping": (

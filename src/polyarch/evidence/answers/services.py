@@ -8,8 +8,8 @@ from polyarch.evidence.answers.spec import Shown, beside
 
 PAID = Shown(
     "Idle processes are kept for 2 s: which requests wait, and what is the bill, by load?",
-    "compute", "functions", "rate=1,10,100,300", ("cold_share", "cost_ratio"),
-    {"keep": "2", "duration": "40", "rounds": "1"}, "{} requests a second",
+    "compute", "functions", "rate=1,10,50,300", ("cold_share", "cost_ratio"),
+    {"keep": "2", "duration": "300", "rounds": "1"}, "{} requests a second",
     says="You pay with cold starts when requests are rare, and with a higher bill when they are frequent: "
     "{cold_share@0} start cold at one request a second, and at 300 a second functions cost {cost_ratio} "
     "times as much as a server.",

@@ -34,7 +34,7 @@ ANSWERS: dict[str, Sequence[Shown]] = {
         Shown(
             "One of four users sends ten times as many tasks as each other one: how long do theirs wait?",
             "tasks", "shared_pool:policy=fcfs,shared_pool:policy=drf,shared_pool:sharing=own",
-            "rate=400,1000", ("wait_s",), {"greed": "10", "duration": "3", "rounds": "2"},
+            "rate=400,1000", ("wait_s",), {"greed": "10", "duration": "6", "rounds": "5"},
             names=("pool, order of arrival", "pool, fair shares", "a machine each"),
             columns=("50 % of the pool's capacity asked for", "125 % asked for"),
             says="One greedy user who overloads the pool makes the others wait too, unless shares are fair: "

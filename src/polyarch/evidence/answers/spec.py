@@ -7,6 +7,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from polyarch.core import VITAL, Tradeoff
+from polyarch.report.tradeoffs import claim
+
+TRADED = "What does it gain, and what does it pay?"
+
 
 @dataclass(frozen=True)
 class Shown:
@@ -34,6 +39,8 @@ class Shown:
     """The headings of the varied values, if ``case`` does not fit them."""
     saturate: bool = True
     """Without ``vary``: whether to measure the maximum throughput."""
+    kills: bool = True
+    """Without ``vary``: whether to kill a process of each role."""
 
     def saying(self, says: str) -> Shown:
         """The same comparison with another answer."""
@@ -45,7 +52,7 @@ class Shown:
         varied = f" --vary {self.vary}" if self.vary else ""
         options = {name: value for name, value in self.given.items() if name != "on"}
         more = "".join(f" --{name} {shlex.quote(value)}" for name, value in options.items())
-        more += " --no-saturate" * (not self._saturates)
+        more += " --no-saturate" * (not self._saturates) + " --no-kills" * (not self.kills)
         return f"polyarch compare {self.job} {self.who} --on {self.given.get('on', 'sim')}{varied}{more}"
 
     @property
@@ -55,7 +62,8 @@ class Shown:
         numbers = {name: kind(self.given[name]) for name, kind in kinds.items() if name in self.given}
         named = {name.replace("-", "_"): value for name, value in {**self.given, **numbers}.items()}
         named = {"faults" if name == "fault" else name: value for name, value in named.items()}
-        return {"on": "sim", **named, "vary": self.vary or None, "saturate": self._saturates}
+        kills = {} if self.kills else {"kills": False}
+        return {"on": "sim", **named, "vary": self.vary or None, "saturate": self._saturates} | kills
 
     @property
     def _saturates(self) -> bool:
@@ -72,6 +80,25 @@ def beside(job: str, name: str, other: str, **given: str) -> Shown:
         job,
         f"{name},{other}",
         given=given,
+    )
+
+
+def traded(job: str, name: str, tradeoff: Tradeoff) -> Shown:
+    """The two figures that an architecture declares, measured in its scene."""
+
+    def values(figure: str) -> str:
+        return f" ({{{figure}}}, against {{1.{figure}}})" if tradeoff.against else f" ({{{figure}}})"
+
+    given = {"duration": 4, **tradeoff.scene, **tradeoff.measured}
+    return Shown(
+        TRADED,
+        job,
+        ",".join(filter(None, [name, tradeoff.against])),
+        figures=tradeoff.figures,
+        given={option.replace("_", "-"): str(value) for option, value in given.items()},
+        says=claim(tradeoff, values(tradeoff.wins), values(tradeoff.pays)),
+        saturate="saturation throughput" in tradeoff.figures,
+        kills=VITAL in tradeoff.figures,
     )
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 import gzip
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +18,7 @@ from polyarch.core import Done, Failure, Record, Request, Response, Verdict
 from polyarch.core.picture import Snapshot
 from polyarch.core.redaction import redacted, without_secrets
 from polyarch.core.suggestions import shell_line
+from polyarch.experiment.recording.contents import arguments_in_words, value_in_words
 from polyarch.experiment.results import outputs
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.run import Comparison
@@ -26,6 +27,8 @@ from polyarch.runtimes.faults.kinds import FAULTS, WRITTEN
 
 CALL, ANSWER, FAILURE, ONEWAY = range(4)
 """Kinds of messages."""
+type Locate = Callable[[Any], tuple[float, str] | None]
+"""``Architecture.locate``"""
 
 
 class Part(Record, omit_defaults=True):
@@ -187,6 +190,8 @@ class Run(Record):
     violated: Violated | None = None
     left_out: LeftOut = LeftOut()
     pictures: Pictures = Pictures()
+    keys: dict[str, tuple[float, str]] = {}
+    """By the text of an operation's arguments: the place of its key on the ring, and the key's identifier."""
 
 
 class Recording(Record):
@@ -367,6 +372,17 @@ class Taken:
     end: int
     pictures: Pictures = dataclasses.field(default_factory=Pictures)
     """The nodes and their changes, in the session's time."""
+    parameters: Mapping[tuple[str, str], Sequence[str]] = dataclasses.field(default_factory=dict)
+    """The names of arguments, by the receiver's role and the message's name."""
+
+    def text_of(self, message: Sent) -> str:
+        """A message's content in words."""
+        if message.kind == FAILURE:
+            return in_words(FAILURE, message.value)
+        if message.kind == ANSWER:
+            return value_in_words(message.value)
+        role = self.parts[self.homes[message.target]].role
+        return arguments_in_words(message.value, self.parameters.get((role, message.method), ()))
 
     def between_processes(self) -> list[Sent]:
         """The messages that a recording has, in its order."""
@@ -391,6 +407,7 @@ def assembled(
     conflict: Sequence[Done] = (),
     violated: Violated | None = None,
     changes: Sequence[tuple[float, float, float]] = (),
+    locate: Locate = lambda _: None,
     **about: Any,
 ) -> Run:
     """Assemble the recording of a run.  ``history``: each operation with its number (0: none), in seconds,
@@ -406,7 +423,7 @@ def assembled(
     mine = [one for one in (*history, *late) if since - 1e-6 <= one[1].intended <= until or one[1].client < 0]
     mine.sort(key=lambda one: one[1].intended)
     last = (taken.end - taken.begin) // 1000
-    done = Operations([], [], [], [], [], [], [])
+    done, keys = Operations([], [], [], [], [], [], []), {}
     for _, one in mine:
         final = one.client < 0  # a read of the final state, after the load
         done.begin.append(last if final else round((one.intended - since) * 1e6))
@@ -414,8 +431,10 @@ def assembled(
         done.name.append(names[one.name])
         done.outcome.append(outcome_of(one, answers))
         done.client.append(one.client)
-        done.asked.append(texts[in_words(CALL, one.arguments)])
+        done.asked.append(texts[asked := asked_in(one)])
         done.got.append(texts[result_of(one)])
+        if one.arguments and (key := locate(one.arguments[0])):
+            keys[asked] = key
     places = {number: place for place, (number, _) in enumerate(mine) if number}
     messages = _columns(taken, places, names, texts)
     if violated is not None:
@@ -439,6 +458,7 @@ def assembled(
         violated=violated,
         left_out=left_out,
         pictures=_pictures(taken),
+        keys=keys,
         **about,
     )
 
@@ -452,7 +472,20 @@ def outcome_of(done: Done, answers: frozenset[str]) -> int:
 
 def result_of(done: Done) -> str:
     """An operation's result in short, or the code of its failure."""
-    return in_words(ANSWER, done.value) if done.outcome == "ok" else done.code
+    if done.outcome != "ok":
+        return done.code
+    return in_words(ANSWER, done.value) if _is_simple(done.value) else value_in_words(done.value)
+
+
+def asked_in(done: Done) -> str:
+    """An operation's arguments in short."""
+    is_simple = all(map(_is_simple, done.arguments))
+    return in_words(CALL, done.arguments) if is_simple else arguments_in_words(done.arguments)
+
+
+def _is_simple(value: Any) -> bool:
+    """Whether it is written as in a program, so that the values of operations can be compared."""
+    return value is None or isinstance(value, str | int)
 
 
 def _pictures(taken: Taken) -> Pictures:
@@ -501,7 +534,7 @@ def _columns(taken: Taken, operations: Mapping[int, int], names: _Numbered, text
         made.cause.append(places.get(m.cause, -1))
         made.call.append(places.get(m.call, -1))
         made.operation.append(operations.get(m.operation, -1))
-        made.text.append(texts[in_words(m.kind, m.value)])
+        made.text.append(texts[taken.text_of(m)])
     return made
 
 

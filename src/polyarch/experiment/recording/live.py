@@ -22,11 +22,13 @@ from polyarch.core.wire import FAILURE as FAILED
 from polyarch.core.wire import ONEWAY as TOLD
 from polyarch.core.wire import REQUEST as ASKED
 from polyarch.experiment.load.generator import LoadClient
+from polyarch.experiment.recording.contents import parameter_names
 from polyarch.experiment.recording.format import (
     ANSWER,
     CALL,
     FAILURE,
     ONEWAY,
+    Locate,
     Part,
     Run,
     Sent,
@@ -158,7 +160,7 @@ class LiveRecorder:
         kept = thinned(every, self.powers.disturbances, limit, [1, 1])
         taken = Taken(
             parts, homes, kept, self.powers.disturbances, list(self._leaders(lines)), len(every) - len(kept),
-            begin, end,
+            begin, end, parameters=parameter_names(self.session.system),
         )  # fmt: skip
         return taken, messages
 
@@ -296,7 +298,11 @@ def _value(method: str, kind: int, says: Any) -> Any:
 
 
 def recording_of(
-    recorder: Recorder | LiveRecorder, record: RunRecord, duration: float, answers: frozenset[str]
+    recorder: Recorder | LiveRecorder,
+    record: RunRecord,
+    duration: float,
+    answers: frozenset[str],
+    locate: Locate,
 ) -> Run:
     """The recording of a load of ``seconds``.  ``answers``: codes of refusals that are correct results."""
     taken = recorder.taken()
@@ -306,6 +312,7 @@ def recording_of(
         recorder.operations(),
         since=taken.begin * 1e-9,
         answers=answers,
+        locate=locate,
         architecture=record.architecture,
         job=record.job,
         runtime=record.runtime,

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from polyarch.core import Done, Record
-from polyarch.experiment.recording.format import CALL, Taken, in_words, outcome_of, result_of
+from polyarch.experiment.recording.format import Locate, Taken, asked_in, outcome_of, result_of
 
 _MOST = 100
 """Number of successful operations in a report, and of failed ones: a sample if there are more."""
@@ -44,14 +44,17 @@ class Operation(Record, array_like=True):
     client: int
     asked: str
     got: str
+    key: tuple[float, str] | None = None
+    """As in ``Run.keys``."""
 
 
 class News:
     """Makes the rows of one report after another."""
 
-    def __init__(self, answers: frozenset[str]) -> None:
+    def __init__(self, answers: frozenset[str], locate: Locate) -> None:
         """``answers``: codes of refusals that are correct results."""
         self._answers = answers
+        self._locate = locate
         self._awaited: set[int] = set()
         """Operations whose messages were reported, so that no sample may omit them."""
 
@@ -70,7 +73,7 @@ class News:
                 cause=message.cause,
                 call=message.call,
                 operation=message.operation,
-                text=in_words(message.kind, message.value),
+                text=taken.text_of(message),
                 sender=nodes.get(message.sender, -1),
                 receiver=nodes.get(message.target, -1),
             )
@@ -93,8 +96,9 @@ class News:
                 name=done.name,
                 outcome=outcomes[place],
                 client=done.client,
-                asked=in_words(CALL, done.arguments),
+                asked=asked_in(done),
                 got=result_of(done),
+                key=self._locate(done.arguments[0]) if done.arguments else None,
             )
             for place, (number, done) in enumerate(ended)
             if (place in sample or number in self._awaited) and done.intended >= since - 1e-6

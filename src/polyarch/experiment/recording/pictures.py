@@ -126,8 +126,8 @@ def _linked(picture: Snapshot) -> list[str]:
 
 
 def sentence(address: str, before: Snapshot, after: Snapshot, cause: Sent | None) -> str:
-    """The change of a node's role and links with its cause; empty if neither has changed."""
-    if after.role == before.role and after.links == before.links:
+    """The change of a node's role, links and news with its cause; empty if none has changed."""
+    if (after.role, after.links, after.news) == (before.role, before.links, before.news):
         return ""
     new_role = bool(after.role) and after.role != before.role
     clauses = [f"becomes {after.role}"] if new_role else []
@@ -135,6 +135,10 @@ def sentence(address: str, before: Snapshot, after: Snapshot, cause: Sent | None
         clauses.append(f"stops being {before.role}")
     for name in {**before.links, **after.links}:
         clauses += _relinked(name, before.links.get(name, ""), after.links.get(name, ""))
+    if after.news and after.news != before.news:
+        if not clauses:  # it gives its own reason
+            return f"{address} {after.news}"
+        clauses.append(after.news)
     if not clauses:
         return ""
     why = f"because {after.because}" if new_role and after.because else _cause(address, cause)

@@ -18,6 +18,7 @@ from polyarch.core import Done, Future, Task
 from polyarch.core.control import Control, Experimenter
 from polyarch.core.picture import snapshot_of
 from polyarch.experiment.load.generator import LoadClient
+from polyarch.experiment.recording.contents import parameter_names
 from polyarch.experiment.recording.format import (
     ANSWER,
     CALL,
@@ -247,7 +248,7 @@ class Recorder:
         return Taken(
             parts, homes, self.messages, self.powers.disturbances, self.leaders, self.dropped,
             self.begin if begin is None else begin, (self.end or self.kernel.now) if end is None else end,
-            self.pictures.whole(),
+            self.pictures.whole(), parameter_names(self.session.system),
         )  # fmt: skip
 
     # -- events -----------------------------------------------------------------------------------------

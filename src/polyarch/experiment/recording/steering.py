@@ -23,7 +23,7 @@ from polyarch.core import Done, Failure, Future, Record, Task
 from polyarch.core.control import Experimenter
 from polyarch.experiment.interrupts import look
 from polyarch.experiment.load.generator import USUAL, Load, LoadClient
-from polyarch.experiment.recording.format import Run, Taken, assembled
+from polyarch.experiment.recording.format import Locate, Run, Taken, assembled
 from polyarch.experiment.recording.live import LiveRecorder
 from polyarch.experiment.recording.news import Message, News, Operation
 from polyarch.experiment.recording.sim import Recorder
@@ -107,13 +107,15 @@ class Steering:
         ending: Callable[[], None],
         again: Callable[..., str],
         answers: frozenset[str],
+        locate: Locate = lambda _: None,
         **about: Any,
     ) -> None:
         """``ending``: called as soon as the load is over; ``again``: returns the command for a ``duration``
         and ``faults``; ``answers``: codes of refusals that are correct results; ``about``: the constant
         fields of a ``Run``."""
         self._ending = ending
-        self._news = News(answers)
+        self._news = News(answers, locate)
+        self._locate = locate
         self._wanted: SimpleQueue[futures.Future[Run]] = SimpleQueue()
         self._tell = tell
         self._again = again
@@ -316,7 +318,7 @@ class Steering:
 
     def _run(self, taken: Taken, history: Any, load: Load) -> Run:
         return assembled(
-            taken, history, since=taken.begin * 1e-9, answers=self._answers,
+            taken, history, since=taken.begin * 1e-9, answers=self._answers, locate=self._locate,
             duration=(taken.end - taken.begin) // 1000, rate=load.rate, clients=load.clients, command="",
             changes=(*load.changes, *changes_of(self.faults)), **self._about,
         )  # fmt: skip

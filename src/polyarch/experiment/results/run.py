@@ -371,6 +371,8 @@ class RunRecord(ResultRecord, frozen=True, kw_only=True, omit_defaults=True):
     """The targets for its figures, in the format of ``--expect``."""
     metrics: dict[str, Any]
     """The architecture's own figures, JSON values by name; ``polyarch show`` documents them."""
+    tradeoff: tuple[str, ...] = ()
+    """The names of the figures on which the architecture claims to win, and to pay."""
     measures: tuple[Measure, ...] = ()
     """Those of them that the job is about."""
     trace_hash: str | None = None

@@ -30,7 +30,8 @@ from polyarch.experiment.results.profile import source_of_costs
 from polyarch.experiment.results.run import RunRecord, by_kind, operations_of
 from polyarch.experiment.results.utilisation import averaged, watched
 from polyarch.experiment.trial import aggregate, waiting
-from polyarch.experiment.trial.judge import Findings, examine, heal, judge, run_audit, wait_until_ready
+from polyarch.experiment.trial.final_state import judge_final_state
+from polyarch.experiment.trial.judge import Findings, examine, heal, run_audit, wait_until_ready
 from polyarch.experiment.trial.power import prepare_power_cuts, results_of_power_cuts
 from polyarch.experiment.trial.prediction import predicted
 from polyarch.experiment.trial.rules import ask_progress, ask_rules, deadlines_of
@@ -364,9 +365,8 @@ class Trial:
                 bugs = self.perform(lambda x: x.control.traffic()).bugs
             why = bugs[0] if bugs else str(failure)  # a node's own report has the line
             return [Verdict("the system can be looked at when all is healed", False, why)], {}
-        verdicts = judge(q.job, history, found)
-        deaths = self.session.deaths
-        if deaths:
+        verdicts, found = judge_final_state(q, history, found, self.perform)
+        if deaths := self.session.deaths:
             verdicts.append(Verdict("no process ended by itself", False, deaths[0]))
         metrics = {**found.metrics, **self.under_faults}
         try:
@@ -549,7 +549,6 @@ def record_of(
         lateness.merge(Histogram.from_dict(result.lateness))
     if lateness.count and q.runtime != "sim":
         metrics = {**metrics, "generator_lateness_ms": lateness.summary()}
-    processes, memory = footprint
     faulted = aggregate.part_of(history, results[:1]) if first is not None else []
     load_end = trial.loaded_at + sum(result.seconds for result in results[:1])
     outage = aggregate.outage_of(faulted, trial.loaded_at + first, load_end) if first is not None else None
@@ -574,8 +573,8 @@ def record_of(
         cost_per_operation=cost,
         utilisation=averaged(r.utilisation for r in results),
         backlog=backlog,
-        processes=processes,
-        memory_mb=memory,
+        processes=footprint[0],
+        memory_mb=footprint[1],
         memory_by_role_mb=trial.memory_by_role,
         other_programs_percent=trial.elsewhere.percent,
         restart_s=trial.restarts,
@@ -586,6 +585,7 @@ def record_of(
         churn=tuple(churning.done() for churning in trial.churn),
         verdicts=tuple(verdicts),
         metrics=metrics,
+        tradeoff=q.architecture.tradeoff.figures if q.architecture.tradeoff else (),
         measures=type(q.job).measures,
         trace_hash=trial.trace_hash,
         wall_s=round(time.monotonic() - trial.began, 3),
@@ -595,5 +595,6 @@ def record_of(
         environment=environment(),
     )
     if q.recording is not None and trial.recorder is not None:
-        q.recording(recording_of(trial.recorder, record, load.duration, q.job.expected_refusals))
+        answers = q.job.expected_refusals
+        q.recording(recording_of(trial.recorder, record, load.duration, answers, q.architecture.locate))
     return predicted(record, q, Trial)

@@ -1,5 +1,6 @@
 """Pages of recordings, and recordings for other tools.
 
-``telling`` describes a recording in sentences, with the help of ``blame`` and ``structure``.  ``page`` makes
-its page, whose script is built from ``web/`` in the repository.  With ``--view``, ``live`` serves that page
-during the run, and keeps its ``past``.  ``docs/learn/view.md`` shows both."""
+``telling`` describes a recording in sentences, with the help of ``blame``, ``reactions`` and ``structure``.
+``page`` makes its page, whose script is built from ``web/`` in the repository.  With ``--view``, ``live``
+serves that page during the run, writes its ``headline``, and keeps its ``past``.  ``docs/learn/view.md``
+shows both."""

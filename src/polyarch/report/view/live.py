@@ -10,26 +10,27 @@ from __future__ import annotations
 
 import contextlib
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from queue import Empty, Queue
 from typing import Any
 
 import msgspec
 
+from polyarch.core import Job
+from polyarch.core.picture import Snapshot
 from polyarch.core.redaction import without_secrets
 from polyarch.experiment.recording.format import Recording, Run
 from polyarch.experiment.recording.steering import Order, Report, Steering
-from polyarch.report.view.page import band, for_script, live_page, packaged, page_of
+from polyarch.report.view.headline import living, outage, stuck
+from polyarch.report.view.page import for_script, live_page, packaged, page_of
 from polyarch.report.view.past import Past
 from polyarch.report.view.private_server import PATIENCE, PrivateHandler, PrivateServer
-from polyarch.report.view.telling import Happened, seconds, tell
+from polyarch.report.view.telling import Happened, tell
 
 _BEHIND = 50
 """Number of reports that are queued for a slow page.  Beyond that, it starts again with everything so far."""
 _NEW = 1_000_000
 """If the first known operation began earlier than this, in microseconds, all are known."""
-_SILENT = 1_000_000
-"""Microseconds without a success that justify a headline."""
 _MEASURED = 20
 """Number of the latest faults whose effects are determined again for each summary."""
 _EVERYTHING = b""
@@ -41,9 +42,20 @@ _LARGEST = 10_000
 class LivePage:
     """Serves the page from ``__init__`` to ``close``."""
 
-    def __init__(self, again: Callable[..., str], answers: frozenset[str], **about: Any) -> None:
-        """The arguments of ``Steering``."""
+    def __init__(
+        self,
+        again: Callable[..., str],
+        answers: frozenset[str],
+        *,
+        lesson: str = "",
+        headline: Callable[[Mapping[str, Snapshot]], str] = Job.headline,
+        **about: Any,
+    ) -> None:
+        """``lesson``: what to look for.  ``headline``: the job's.  The others are the arguments of
+        ``Steering``."""
         self.steering = Steering(self._tell, self._ending, again, answers, **about)
+        self._lesson = lesson
+        self._headline = headline
         self._about = about
         self._past = Past()
         self._latest: dict[str, Any] = {}
@@ -61,7 +73,7 @@ class LivePage:
 
     def html(self) -> str:
         """The initial page."""
-        return live_page(self._about["architecture"], self._about["job"])
+        return live_page(self._about["architecture"], self._about["job"], self._lesson)
 
     def _tell(self, report: Report) -> None:
         """Send a report to all pages."""
@@ -89,7 +101,7 @@ class LivePage:
         with self._lock:
             thinned = self._past.add(report)
             if summary is not None:
-                status["told"] = without_secrets(self._in_words(self._past.with_events(summary)))
+                status["told"] = without_secrets(self._in_words(self._past.with_events(summary), report.load))
             is_first = not self._latest
             nodes = {"nodes": run.pictures.nodes, "parts": run.pictures.parts}
             self._latest |= {**status, "parts": run.parts, "pictures": nodes}
@@ -101,23 +113,21 @@ class LivePage:
             self._latest["ending"] = True
             self._send(_event("ending", {}))
 
-    def _in_words(self, run: Run) -> dict[str, Any]:
+    def _in_words(self, run: Run, load: float) -> dict[str, Any]:
         """Sentences about the last operations, and all events so far."""
         o = run.operations
         known_since = o.begin[0] if o.begin and o.begin[0] > _NEW else 0
         starts = sorted(fault.start for fault in run.disturbances)
         if len(starts) > _MEASURED:
             known_since = max(known_since, starts[-_MEASURED])
-        told = tell(run, latest=True, known_since=known_since)
+        told = tell(run, latest=True, known_since=known_since, reactions=self._past.reactions)
         older = [line for line in self._effects if (line.effect_of or 0) < known_since]
         self._effects = older + [line for line in told.happened if line.effect_of is not None]
         lines = told.happened if run.disturbances or run.pictures.changes else []
         happened = sorted([*lines, *older], key=lambda line: line.at)
-        headline = told.headline
-        last = max((end for end, outcome in zip(o.end, o.outcome) if not outcome), default=0)
-        if run.duration - last > _SILENT:
-            why = ", ".join(band(i) for i in told.incidents if i.end is None)
-            headline = f"No operation has succeeded for {seconds(run.duration - last)}{why and ': '}{why}."
+        progress = self._headline(living(run, self._past.pictures))
+        waiting = stuck(run, told, self._past.unanswered.values())
+        headline = outage(run, told, load) or progress or waiting or told.headline
         return {"headline": headline, "note": told.note, "happened": happened, **for_script(told)}
 
     def _send(self, event: bytes) -> None:

@@ -56,7 +56,7 @@ def page_of(recording: Recording) -> str:
     return framed(title, nav, "".join(articles), script)
 
 
-def live_page(name: str, job: str) -> str:
+def live_page(name: str, job: str, lesson: str = "") -> str:
     """The page of a run that is starting: that of an empty recording, with controls for the run."""
     article = Template(packaged("article.html")).substitute(
         number=0,
@@ -64,6 +64,7 @@ def live_page(name: str, job: str) -> str:
         headline=f"{escape(name)} is starting.",
         note=escape(f"{name}, {job}"),
         steering=packaged("steering.html"),
+        lesson=f'<p class="lesson">{escape(lesson)}</p>' if lesson else "",
         still="",
         happened="",
         missing="",
@@ -129,6 +130,7 @@ def _article(number: int, run: Run, told: Told) -> str:
         headline=escape(told.headline),
         note=escape(told.note),
         steering="",
+        lesson="",
         still=_latencies(run, told),
         happened="".join(map(_line, told.happened)),
         missing=missing,

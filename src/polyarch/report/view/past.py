@@ -8,11 +8,13 @@ from typing import Any
 
 import msgspec
 
-from polyarch.experiment.recording.format import Change, Disturbance, Messages, Run
+from polyarch.core.picture import Snapshot
+from polyarch.experiment.recording.format import CALL, Change, Disturbance, Messages, Run
 from polyarch.experiment.recording.news import Message, Operation
 from polyarch.experiment.recording.pictures import MOST_CHANGES, thinned_changes
 from polyarch.experiment.recording.sim import LIMIT
 from polyarch.experiment.recording.steering import Report
+from polyarch.report.view.reactions import Reactions
 from polyarch.report.view.telling import VOTES
 
 _MOST_OPERATIONS = 20_000
@@ -30,6 +32,12 @@ class Past:
         self.changes: list[Change] = []
         self.totals: list[tuple[int, int, int]] = []
         """At the time of each report, the numbers of successful and of failed operations."""
+        self.reactions = Reactions()
+        self.pictures: dict[int, Snapshot] = {}
+        """The latest picture of each node."""
+        self.unanswered: dict[int, int] = {}
+        """When each sampled operation that has not ended was first sent.  Live processes report their
+        messages too late for this."""
         self._votes: list[Message] = []
 
     def add(self, report: Report) -> bool:
@@ -38,6 +46,13 @@ class Past:
         self.messages += report.messages
         self.operations += report.operations
         self.changes += run.pictures.changes
+        self.pictures |= {change.node: change.picture for change in run.pictures.changes}
+        for row in report.messages if run.runtime == "sim" else ():
+            if row.operation and row.kind == CALL and run.parts[row.source].role == "client":
+                self.unanswered.setdefault(row.operation, row.sent)
+        for operation in report.operations:
+            self.unanswered.pop(operation.number, None)
+        self.reactions.read(run, report.messages)
         self._votes += (row for row in report.messages if row.name in VOTES and not row.cause)
         if not self.totals or self.totals[-1][0] < run.duration:
             self.totals.append((run.duration, report.succeeded, report.failed))

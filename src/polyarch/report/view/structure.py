@@ -17,14 +17,20 @@ _TOGETHER = 5000
 
 def chosen_changes(run: Run, *, latest: bool) -> tuple[list[Change], int]:
     """The changes to list, and the number of the others.  Some overlays change all the time: then those are
-    listed that concern a dead, paused or isolated node, or else the first few.  ``latest``: the last few."""
+    listed that concern a dead, paused or isolated node, and rare new roles, or else the first few.
+    ``latest``: the last few."""
     events = _events(run)
     unrecorded = max(0, run.pictures.events - sum(bool(change.says) for change in run.pictures.changes))
     chosen = events
     if len(events) > _FEW:
         chosen = repairs(run)
         most = _MOST if chosen else _FEW // 4
-        chosen = (chosen or events)[slice(-most, None) if latest else slice(most)]
+        roles = [change for change in events if " becomes " in change.says]
+        if 0 < len(roles) <= _MOST:
+            both = {id(change): change for change in (*chosen, *roles)}
+            chosen, most = sorted(both.values(), key=lambda change: change.at), _MOST
+        routine = [] if run.disturbances else events  # they would bury the effects of a fault
+        chosen = (chosen or routine)[slice(-most, None) if latest else slice(most)]
     return chosen, len(events) - len(chosen) + unrecorded
 
 

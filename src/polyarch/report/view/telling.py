@@ -18,6 +18,7 @@ from polyarch.experiment.recording.format import CALL, FAILURE, ONEWAY, Disturba
 from polyarch.experiment.results.evidence import broken
 from polyarch.report.view.blame import Blame, Incident
 from polyarch.report.view.misreads import claim
+from polyarch.report.view.reactions import Reactions, reactions_in
 from polyarch.report.view.structure import chosen_changes, lines_of, repairs
 from polyarch.runtimes.faults.kinds import FAULTS, SECONDS
 
@@ -75,10 +76,11 @@ class Told:
     """An operation to highlight; -1: none."""
 
 
-def tell(run: Run, *, latest: bool = False, known_since: int = 0) -> Told:
+def tell(run: Run, *, latest: bool = False, known_since: int = 0, reactions: Reactions | None = None) -> Told:
     """Describe a recording, with a focus on the worst fault, or on the ``latest``.  The effects of faults
-    before ``known_since`` are not told, because the run lacks their operations."""
-    return _Teller(run, latest, known_since).told()
+    before ``known_since`` are not told, because the run lacks their operations.  ``reactions``: those
+    in the messages that it lacks."""
+    return _Teller(run, latest, known_since).told(reactions or reactions_in(run))
 
 
 def process_names(run: Run) -> dict[str, str]:
@@ -102,7 +104,7 @@ def _clause(name: str, verb: str) -> str:
 
 
 def _count(number: int, thing: str) -> str:
-    plural = " servers" if thing.endswith("data") else "s"
+    plural = " servers" if thing.endswith("data") else "es" if thing.endswith(("s", "sh", "ch")) else "s"
     return f"{number:,} {thing}" + ("" if number == 1 else plural)
 
 
@@ -177,6 +179,9 @@ class _Teller:
             return f"{len(names):,} processes"
         return f"{', '.join(names[:-1])} and {names[-1]}" if names else "nobody"
 
+    def _actor(self, part: int) -> str:
+        return "a client" if self.run.parts[part].role == "client" else self._named([part])
+
     def _alone(self, role: str) -> bool:
         return sum(part.role == role for part in self.run.parts) == 1
 
@@ -199,19 +204,19 @@ class _Teller:
 
     # -- sentences --------------------------------------------------------------------------------------
 
-    def told(self) -> Told:
+    def told(self, reactions: Reactions) -> Told:
         run = self.run
         incident = self.blame.worst(latest=self.latest)
         if run.violated is not None or any(check.broken for check in run.checks):
             headline = self._problem()
         elif not run.operations.begin:
-            headline = "No operation was requested."
+            headline = "No operation has ended yet." if self.latest else "No operation was requested."
         elif incident is not None:
             headline = self._consequence(incident)
         else:
             headline = self._calm()
         begin, end, at, operation = self._look_at(incident)
-        self._tell_happened()
+        self._tell_happened(reactions)
         lines = sorted(self.happened.values(), key=lambda line: line.at)
         return Told(headline, self._note(), lines, self.incidents, begin, end, at, operation)
 
@@ -276,7 +281,10 @@ class _Teller:
         if costs and costs[len(costs) // 2] >= 50:
             reached = len(self._reached(self._dearest()))
             roles = [part.role for part in self.run.parts if part.role != "client"]
-            peers, noun = len(roles), "processes" if len(set(roles)) > 1 else f"{roles[0]}s"
+            peers, noun = (
+                len(roles),
+                "processes" if len(set(roles)) > 1 else _count(2, roles[0]).removeprefix("2 "),
+            )
             share = f"all {peers:,}" if reached == peers else f"{reached:,} of {peers:,}"
             cost = _count(costs[len(costs) // 2], "message")
             return f"One {thing} costs {cost} and reaches {share} {noun}."
@@ -301,7 +309,7 @@ class _Teller:
         roles = Counter(part.role for part in run.parts if part.role != "client")
         system = ", ".join(_count(n, role) if n > 1 else role for role, n in roles.items())
         if len(roles) > 4:
-            system = _count(sum(roles.values()), "process").replace("processs", "processes")
+            system = _count(sum(roles.values()), "process")
         load = f"{run.rate:g} operations/s" if run.rate else _count(run.clients or 1, "client")
         place = "simulated" if run.runtime == "sim" else "on this machine"
         text = f"{run.architecture} ({system}), {run.job}, {load}, {place}, seed {run.seed}."
@@ -318,7 +326,7 @@ class _Teller:
             text += f" Of {_count(count, 'operation')}, {' and '.join(parts)}."
         return text
 
-    def _tell_happened(self) -> None:
+    def _tell_happened(self, reactions: Reactions) -> None:
         """The events in order of time."""
         run, o = self.run, self.run.operations
         listed = self.incidents[-_FAULTS:] if self.latest else self.incidents[:_FAULTS]
@@ -327,6 +335,9 @@ class _Teller:
             self._add(at, f"{_count(omitted, 'more fault')} from here on, not listed")
         for incident in listed:
             self._tell_fault(incident)
+            dead = incident.who if incident.kind == "crash" else ()
+            for at, text in reactions.lines(dead, incident.start, incident.start + _TOGETHER, self._actor):
+                self._add(at, text)
         self._tell_structure()
         violated = run.violated
         if violated is not None:

@@ -25,7 +25,7 @@ from polyarch.catalogue.blocks.coordination.electorate import (
     figures,
     leading,
 )
-from polyarch.core import Architecture, Failure, System, Verdict, oneway, parameter, rpc, settle
+from polyarch.core import Architecture, Failure, System, Tradeoff, Verdict, oneway, parameter, rpc, settle
 from polyarch.jobs.election import Election
 
 
@@ -78,6 +78,11 @@ class BullyElection(Architecture):
     jobs = (Election,)
     claims = ("the highest that lives leads", "about n^2 messages at worst")
     metrics = ELECTIONS
+    tradeoff = Tradeoff(
+        wins="longest_time_without_s", pays="messages_per_change", against="chang_roberts",
+        scene={"nodes": 10}, measured={"fault": "crash:leader@1-5", "duration": 6, "latency": "20ms"},
+        kill="leader", events=("drops its leader", "becomes leader"),
+    )  # fmt: skip
 
     nodes: int = parameter(5, "participants", least=1)
     watch_every: float = parameter(0.2, "time between checks of the leader", least=0.001, unit="s")

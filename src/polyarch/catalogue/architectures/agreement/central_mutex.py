@@ -23,7 +23,18 @@ from polyarch.catalogue.blocks.coordination.critical_section import (
     SectionClient,
     figures,
 )
-from polyarch.core import Architecture, Failure, Node, Record, System, Verdict, oneway, parameter, rpc
+from polyarch.core import (
+    Architecture,
+    Failure,
+    Node,
+    Record,
+    System,
+    Tradeoff,
+    Verdict,
+    oneway,
+    parameter,
+    rpc,
+)
 from polyarch.jobs.mutex import Mutex
 
 # -- the coordinator ----------------------------------------------------------------------------------------
@@ -169,6 +180,10 @@ class CentralMutex(Architecture):
     jobs = (Mutex,)
     claims = ("3 messages per entry", "first come, first served")
     metrics = ENTRIES
+    tradeoff = Tradeoff(
+        wins="messages_per_entry", pays="mean_wait_s", against="ricart_agrawala", kill="coordinator-0",
+        events=("to the coordinator, and gets no error",),
+    )  # fmt: skip
 
     nodes: int = parameter(5, "processes that compete for the lock", least=1)
     look_every: float = parameter(1.0, "interval for checking on the lock holder", least=0.01, unit="s")

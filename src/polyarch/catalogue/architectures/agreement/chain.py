@@ -37,7 +37,7 @@ from polyarch.catalogue.blocks.stores.replicas import (
 from polyarch.catalogue.blocks.stores.replicated_log import GroupMember, agreement_of
 from polyarch.catalogue.blocks.stores.safeguards import Guarded
 from polyarch.catalogue.blocks.stores.views import Monitor
-from polyarch.core import Picture, System, Verdict, oneway, parameter, rpc
+from polyarch.core import VITAL, Picture, System, Tradeoff, Verdict, oneway, parameter, rpc
 from polyarch.jobs.kv import Kv, Value
 
 
@@ -182,6 +182,10 @@ class Chain(Guarded):
         "members": "servers in the chain",
         "log": "entries in the longest log",
     }
+    tradeoff = Tradeoff(
+        wins=VITAL, pays="mean latency of put", against="single_server", kill="leader",
+        events=("becomes tail",),
+    )  # fmt: skip
 
     servers: int = parameter(3, "servers in the chain", least=1)
     lease: float = parameter(

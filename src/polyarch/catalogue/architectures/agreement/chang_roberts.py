@@ -28,7 +28,7 @@ from polyarch.catalogue.blocks.coordination.electorate import (
     figures,
     leading,
 )
-from polyarch.core import Architecture, Failure, Random, System, Verdict, parameter, rpc
+from polyarch.core import Architecture, Failure, Random, System, Tradeoff, Verdict, parameter, rpc
 from polyarch.jobs.election import Election
 
 
@@ -92,6 +92,11 @@ class ChangRobertsElection(Architecture):
     jobs = (Election,)
     claims = ("n H_n messages on average until the highest knows, and n until all do",)
     metrics = ELECTIONS
+    tradeoff = Tradeoff(
+        wins="messages_per_change", pays="longest_time_without_s", against="bully", scene={"nodes": 10},
+        measured={"fault": "crash:leader@1-5", "duration": 6, "latency": "20ms"}, kill="leader",
+        events=("drops its leader", "becomes leader"),
+    )  # fmt: skip
 
     nodes: int = parameter(5, "processes on the ring", least=1)
     order: int = parameter(0, "seed for the order of ids on the ring", least=0)

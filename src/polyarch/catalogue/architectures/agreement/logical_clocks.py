@@ -19,7 +19,7 @@ from typing import Any
 from msgspec import msgpack
 
 from polyarch.catalogue.blocks.coordination.clocks import LamportClock, VectorClock
-from polyarch.core import Architecture, Node, System, Verdict, answers, oneway, parameter, rpc
+from polyarch.core import Architecture, Node, System, Tradeoff, Verdict, answers, oneway, parameter, rpc
 from polyarch.jobs.ordering import Event, Happenings, Ordering, Witnesses
 
 
@@ -107,6 +107,10 @@ class LogicalClocks(Architecture):
         "concurrent_share": "share of the pairs of events that are concurrent according to their vectors",
         "space_time": "the first events in Lamport's order: process, event, Lamport time and vector",
     }
+    tradeoff = Tradeoff(
+        pays="vector_bytes", unmeasured="knowing the causal order of events", kill="process-1",
+        events=("notices that process-1 is gone", "failed"),
+    )  # fmt: skip
 
     nodes: int = parameter(3, "processes", least=1)
     listing: int = parameter(16, "number of events to list", least=0, most=1000)

@@ -31,6 +31,7 @@ from polyarch.catalogue.blocks.stores.replicas import (
 )
 from polyarch.catalogue.blocks.stores.safeguards import Guarded
 from polyarch.core import (
+    VITAL,
     Cells,
     Failure,
     Future,
@@ -38,6 +39,7 @@ from polyarch.core import (
     Record,
     System,
     Timeout,
+    Tradeoff,
     Verdict,
     answers,
     first,
@@ -383,6 +385,10 @@ class MultiPaxos(Guarded):
         "round": "number of the newest ballot: attempts to lead since the start",
         "chosen": "slots chosen",
     }
+    tradeoff = Tradeoff(
+        wins=VITAL, pays="messages per operation", against="single_server", kill="leader",
+        events=("times out, and asks for votes", "becomes leader"),
+    )  # fmt: skip
 
     servers: int = parameter(5, "servers, of which a majority must be alive", least=1)
     election_timeout: float = parameter(

@@ -35,6 +35,7 @@ from polyarch.catalogue.blocks.stores.replicas import (
 )
 from polyarch.catalogue.blocks.stores.safeguards import Guarded
 from polyarch.core import (
+    VITAL,
     Cells,
     Failure,
     Future,
@@ -42,6 +43,7 @@ from polyarch.core import (
     Record,
     Refused,
     System,
+    Tradeoff,
     Verdict,
     answers,
     first,
@@ -320,6 +322,10 @@ class Paxos(Guarded):
     Safeguards = Safeguards
     claims = ("linearizable", "no single point of failure", "no leader: a crash interrupts no other server")
     metrics = {"versions": "decrees that were agreed on, including reads"}
+    tradeoff = Tradeoff(
+        wins=VITAL, pays="latency p50", against="single_server", kill="server-0",
+        events=("notices that server-0 is gone", "instead of server-0"),
+    )  # fmt: skip
 
     servers: int = parameter(5, "servers, of which a majority must be alive", least=1)
 

@@ -34,7 +34,7 @@ from polyarch.catalogue.blocks.stores.replicas import (
 from polyarch.catalogue.blocks.stores.replicated_log import GroupMember, agreement_of
 from polyarch.catalogue.blocks.stores.safeguards import Guarded
 from polyarch.catalogue.blocks.stores.views import Monitor, Safeguards
-from polyarch.core import System, Verdict, parameter, rpc
+from polyarch.core import VITAL, System, Tradeoff, Verdict, parameter, rpc
 from polyarch.jobs.kv import FRESH, LINEARIZABLE, NOTHING_LOST, Kv, Value
 
 
@@ -106,6 +106,10 @@ class PrimaryBackup(Guarded):
         "members": "servers in the latest view",
         "log": "entries in the longest log",
     }
+    tradeoff = Tradeoff(
+        wins=VITAL, pays="mean latency of put", against="single_server", kill="leader",
+        events=("becomes primary",),
+    )  # fmt: skip
 
     servers: int = parameter(3, "servers: a primary and its backups", least=1)
     synchronous: bool = parameter(

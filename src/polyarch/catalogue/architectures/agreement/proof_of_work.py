@@ -28,6 +28,7 @@ from typing import Any, Literal, TypeVar
 
 from polyarch.catalogue.blocks.stores.accounts import UNOPENED, changed
 from polyarch.core import (
+    VITAL,
     Architecture,
     Failure,
     Future,
@@ -36,6 +37,7 @@ from polyarch.core import (
     Refused,
     System,
     Timeout,
+    Tradeoff,
     Verdict,
     gather,
     oneway,
@@ -469,6 +471,10 @@ class ProofOfWork(Architecture):
         "attacks": "attempts to spend twice",
         "double_spent": "share of these attempts that succeeded",
     }
+    tradeoff = Tradeoff(
+        wins=VITAL, pays="latency p50", against="two_phase_commit", scene={"rate": 20}, kill="miner-3",
+        events=("notices that miner-3 is gone", "instead of miner-3"),
+    )  # fmt: skip
 
     nodes: int = parameter(8, "miners", least=1)
     interval: float = parameter(0.5, "mean time between two blocks (Bitcoin: 600)", least=0.001, unit="s")

@@ -29,7 +29,7 @@ from polyarch.catalogue.blocks.coordination.critical_section import (
     SectionClient,
     figures,
 )
-from polyarch.core import Architecture, Failure, System, Verdict, gather, oneway, parameter, rpc
+from polyarch.core import Architecture, Failure, System, Tradeoff, Verdict, gather, oneway, parameter, rpc
 from polyarch.core.retry import retry
 from polyarch.jobs.mutex import Mutex
 
@@ -127,6 +127,10 @@ class RicartAgrawala(Architecture):
     jobs = (Mutex,)
     claims = ("2(n-1) messages per entry", "first come, first served, by logical time")
     metrics = ENTRIES
+    tradeoff = Tradeoff(
+        wins="mean_wait_s", pays="messages_per_entry", against="central_mutex", kill="process-2",
+        events=("notices that process-2 is gone", "failed"),
+    )  # fmt: skip
 
     nodes: int = parameter(5, "processes", least=1)
 

@@ -35,6 +35,7 @@ from polyarch.core import (
     Record,
     Refused,
     System,
+    Tradeoff,
     Unreachable,
     Verdict,
     gather,
@@ -262,6 +263,10 @@ class Sagas(Architecture):
         "no account is locked while shards wait for each other; but half-finished transfers are visible",
     )
     metrics = {"refunded": "transfers that were undone since the coordinator's last start"}
+    tradeoff = Tradeoff(
+        wins="messages per operation", pays="wrong_totals", against="two_phase_commit",
+        scene={"totals": 0.1}, kill="shard-1", events=("notices that shard-1 is gone", "refunded"),
+    )  # fmt: skip
 
     shards: int = parameter(3, "shards", least=1)
     patience: float = parameter(

@@ -33,6 +33,7 @@ from polyarch.core import (
     Picture,
     Record,
     System,
+    Tradeoff,
     Unreachable,
     Verdict,
     answers,
@@ -201,6 +202,11 @@ class TokenRing(Architecture):
     jobs = (Mutex,)
     claims = ("every process gets its turn in a rotation",)
     metrics = ENTRIES
+    tradeoff = Tradeoff(
+        wins="messages_per_entry", pays="mean_wait_s", against="ricart_agrawala",
+        scene={"nodes": 12, "rate": 80}, kill="station-2",
+        events=("notices that station-2 is gone", "instead of station-2"),
+    )  # fmt: skip
 
     nodes: int = parameter(5, "processes on the ring", least=1)
     rest: float = parameter(0.001, "how long an idle process keeps the token", least=0, unit="s")

@@ -33,7 +33,7 @@ from polyarch.catalogue.blocks.stores.files import (
 )
 from polyarch.catalogue.blocks.web.origin import HOME, LOAD, Browser, Origin, load_of
 from polyarch.catalogue.components.declared import SQLite
-from polyarch.core import Architecture, Failure, System, Verdict, parameter
+from polyarch.core import Architecture, Failure, System, Tradeoff, Verdict, parameter
 from polyarch.jobs.files import Files
 from polyarch.jobs.pages import PagesJob
 from polyarch.jobs.shop import ShopJob
@@ -126,6 +126,10 @@ class ClientServer(Architecture):
         "accepted orders survive a crash of the server",
         "the server is a single point of failure",
     )
+    tradeoff = Tradeoff(
+        wins="latency p50", pays="saturation throughput", against="three_tier", kill="server-0",
+        events=("notices that the server is gone", "failed"),
+    )  # fmt: skip
 
     cores: int = parameter(1, "server cores (sim only)", least=1)
     checkout: Checkout = checkout_parameter()

@@ -35,7 +35,7 @@ from polyarch.catalogue.blocks.traffic.servers import (
     Server,
     figures,
 )
-from polyarch.core import Architecture, Overloaded, System, Verdict, parameter
+from polyarch.core import Architecture, Overloaded, System, Tradeoff, Verdict, parameter
 from polyarch.jobs.compute import ComputeJob
 
 COMPUTE, WAIT, ANSWER = range(3)
@@ -105,6 +105,10 @@ class EventLoop(Architecture):
         "the server is a single point of failure",
     )
     metrics = METRICS
+    tradeoff = Tradeoff(
+        wins="latency p90", unmeasured="the ease of programming", against="single_threaded",
+        scene={"rate": 300}, kill="server-0", events=("notices that the server is gone", "failed"),
+    )  # fmt: skip
 
     connections: int = parameter(1000, "maximum number of concurrent requests; more are refused", least=1)
     waiting: Waiting = parameter(

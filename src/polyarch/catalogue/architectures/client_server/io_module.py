@@ -22,7 +22,7 @@ from statistics import median
 from typing import Any, Literal
 
 from polyarch.catalogue.blocks.traffic.servers import Computing
-from polyarch.core import Architecture, Over, System, Verdict, Web, parameter, post, rpc
+from polyarch.core import Architecture, Over, System, Tradeoff, Verdict, Web, parameter, post, rpc
 from polyarch.core.threads import Thread
 from polyarch.jobs.compute import ComputeJob
 
@@ -86,6 +86,10 @@ class IoModuleServer(Architecture):
     jobs = (ComputeJob,)
     claims = ("the program is a single point of failure",)
     metrics = {"call_us": "microseconds that a call of the I/O module takes"}
+    tradeoff = Tradeoff(
+        pays="call_us", unmeasured="isolation", against="io_module:boundary=function", kill="module-0",
+        events=("notices that module is gone", "failed"),
+    )  # fmt: skip
 
     boundary: Boundary = parameter("process", "how the I/O module is separated from the program")
     calls: int = parameter(10, "module calls per request", least=1, most=10_000)

@@ -26,7 +26,7 @@ from polyarch.catalogue.blocks.stores.values import Values
 from polyarch.catalogue.blocks.traffic.sessions import Session, SessionServer, SessionServers
 from polyarch.catalogue.blocks.traffic.switch import Policy
 from polyarch.catalogue.components.declared import PostgreSQL
-from polyarch.core import Conflict, Node, Request, System, parameter, rpc
+from polyarch.core import Conflict, Node, Request, System, Tradeoff, parameter, rpc
 from polyarch.core.rows import Row
 from polyarch.jobs.session import SessionLost
 
@@ -148,6 +148,11 @@ class SessionStore(SessionServers):
         "no crash loses a session",
         "the store is a single point of failure while it is down",
     )
+    tradeoff = Tradeoff(
+        wins="sessions_lost", pays="messages per operation", against="stateful_servers",
+        measured={"fault": "crash:server-0@1-2"}, kill="server-0",
+        events=("notices that server-0 is gone", "instead of server-0"),
+    )  # fmt: skip
 
     policy: Policy = parameter("least_connections", "how the switch chooses a server for a request")
     store: Literal["node", "postgresql"] = parameter("node", "where sessions are stored")

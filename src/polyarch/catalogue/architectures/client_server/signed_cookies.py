@@ -22,7 +22,7 @@ from collections.abc import Sequence
 from polyarch.catalogue.blocks.traffic.sessions import Session, SessionServer, SessionServers
 from polyarch.catalogue.blocks.traffic.signing import Forged, KeyKeeper, Signer, keys_of, session_in
 from polyarch.catalogue.blocks.traffic.switch import Policy
-from polyarch.core import Failure, Request, System, TooLarge, parameter
+from polyarch.core import Failure, Request, System, TooLarge, Tradeoff, parameter
 from polyarch.jobs.session import NOTHING_LOST, SessionLost
 
 LARGEST_COOKIE = 4096
@@ -87,6 +87,11 @@ class SignedCookies(SessionServers):
         "a crash of a server loses no session",
         "a cookie that was changed is refused",
     )
+    tradeoff = Tradeoff(
+        wins="sessions_lost", pays="bytes per operation", against="stateful_servers",
+        measured={"fault": "crash:server-0@1-2"}, kill="server-0",
+        events=("notices that server-0 is gone", "instead of server-0"),
+    )  # fmt: skip
 
     policy: Policy = parameter("least_connections", "how the switch chooses a server for a request")
     lifetime: float = parameter(

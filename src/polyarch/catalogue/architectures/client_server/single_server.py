@@ -14,7 +14,7 @@ from typing import TypeVar
 from polyarch.catalogue.blocks.stores.accounts import BankClient, BankServer, changed
 from polyarch.catalogue.blocks.stores.at_most_once import RequestId
 from polyarch.catalogue.blocks.stores.keyed import KeyedClient, KeyedServer
-from polyarch.core import Architecture, System, parameter, rpc
+from polyarch.core import VITAL, Architecture, System, Tradeoff, parameter, rpc
 from polyarch.jobs.bank import BankJob, Receipt, Statement, check_transfer
 from polyarch.jobs.kv import Kv
 
@@ -87,6 +87,10 @@ class SingleServer(Architecture):
         "acknowledged changes survive a crash of the server",
         "the server is a single point of failure",
     )
+    tradeoff = Tradeoff(
+        wins="messages per operation", pays=VITAL, against="raft", kill="server-0",
+        events=("notices that the server is gone", "failed"),
+    )  # fmt: skip
 
     cores: int = parameter(1, "server cores (sim only)", least=1)
 

@@ -34,7 +34,7 @@ from polyarch.catalogue.blocks.traffic.servers import (
     Server,
     figures,
 )
-from polyarch.core import Architecture, System, Verdict, parameter
+from polyarch.core import Architecture, System, Tradeoff, Verdict, parameter
 from polyarch.jobs.compute import ComputeJob
 
 
@@ -74,6 +74,10 @@ class SingleThreaded(Architecture):
         "the server is a single point of failure",
     )
     metrics = METRICS
+    tradeoff = Tradeoff(
+        pays="latency p90", unmeasured="simplicity", against="thread_pool", scene={"rate": 300},
+        kill="server-0", events=("notices that the server is gone", "failed"),
+    )  # fmt: skip
 
     queue: int = parameter(100, "capacity of the queue; more requests are refused", least=0)
     order: Order = parameter("fifo", "order of service: by arrival, or one request from each client in turn")

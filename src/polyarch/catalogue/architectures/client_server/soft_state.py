@@ -23,7 +23,7 @@ from typing import Any, Literal
 from polyarch.catalogue.blocks.traffic.sessions import Browser, Session, SessionServer, SessionServers
 from polyarch.catalogue.blocks.traffic.signing import KeyKeeper, keys_of
 from polyarch.catalogue.blocks.traffic.switch import Policy
-from polyarch.core import Refused, Request, Response, System, parameter
+from polyarch.core import Refused, Request, Response, System, Tradeoff, parameter
 
 
 class BringIt(Refused, code="bring-your-copy"):
@@ -108,6 +108,11 @@ class SoftState(SessionServers):
         "a crash of a server loses no session",
         "abandoned sessions are deleted when their lease expires",
     )
+    tradeoff = Tradeoff(
+        wins="sessions_lost", pays="bytes per operation", against="stateful_servers",
+        measured={"fault": "crash:server-0@1-2"}, kill="server-0",
+        events=("notices that server-0 is gone", "instead of server-0"),
+    )  # fmt: skip
 
     lease: float = parameter(5.0, "how long a session is remembered without a request", least=0.01, unit="s")
     sticky: Literal["address", "no"] = parameter("address", "how the switch recognises a user's server")

@@ -23,7 +23,7 @@ from typing import Literal
 
 from polyarch.catalogue.blocks.traffic.sessions import Session, SessionServer, SessionServers
 from polyarch.catalogue.blocks.traffic.switch import Policy
-from polyarch.core import Request, System, parameter
+from polyarch.core import Request, System, Tradeoff, parameter
 from polyarch.jobs.session import NOTHING_LOST, SessionLost
 
 
@@ -64,6 +64,11 @@ class StatefulServers(SessionServers):
         "a session lives until its server crashes or the set of servers changes",
         "a server is no single point of failure: its users can start a new session",
     )
+    tradeoff = Tradeoff(
+        wins="bytes per operation", pays="sessions_lost", against="signed_cookies",
+        measured={"fault": "crash:server-0@1-2"}, kill="server-0",
+        events=("notices that server-0 is gone", "session-lost"),
+    )  # fmt: skip
 
     sticky: Literal["address", "cookie", "no"] = parameter(
         "address", "how the switch recognises a user's server: by a hash of the address, or by its cookie"

@@ -25,7 +25,7 @@ from __future__ import annotations
 from typing import Any
 
 from polyarch.catalogue.blocks.traffic.servers import METRICS, ComputeClient, PendingRequest, Server, figures
-from polyarch.core import Architecture, Overloaded, System, Thread, Verdict, parameter
+from polyarch.core import Architecture, Overloaded, System, Thread, Tradeoff, Verdict, parameter
 from polyarch.jobs.compute import ComputeJob
 
 
@@ -67,6 +67,10 @@ class ThreadPerConnection(Architecture):
         "the server is a single point of failure",
     )
     metrics = METRICS
+    tradeoff = Tradeoff(
+        wins="refused_share", pays="latency p90", against="thread_pool:threads=8", scene={"threads": 10000},
+        measured={"rate": 1500}, kill="server-0", events=("notices that the server is gone", "failed"),
+    )  # fmt: skip
 
     threads: int = parameter(
         200, "maximum number of concurrent connections; more are refused", least=1, most=10_000

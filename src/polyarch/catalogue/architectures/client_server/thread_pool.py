@@ -30,7 +30,7 @@ from polyarch.catalogue.blocks.traffic.servers import (
     Server,
     figures,
 )
-from polyarch.core import Architecture, System, Verdict, parameter
+from polyarch.core import Architecture, System, Tradeoff, Verdict, parameter
 from polyarch.jobs.compute import ComputeJob
 
 
@@ -73,6 +73,10 @@ class ThreadPool(Architecture):
         "the server is a single point of failure",
     )
     metrics = METRICS
+    tradeoff = Tradeoff(
+        wins="latency p90", pays="refused_share", against="thread_per_connection:threads=10000",
+        measured={"rate": 1500}, kill="server-0", events=("notices that the server is gone", "failed"),
+    )  # fmt: skip
 
     threads: int = parameter(8, "threads of the pool", least=1, most=10_000)
     queue: int = parameter(100, "capacity of the queue; more requests are refused", least=0)

@@ -31,6 +31,7 @@ from polyarch.core import (
     Request,
     Response,
     System,
+    Tradeoff,
     Verdict,
     Web,
     answers,
@@ -151,6 +152,11 @@ class ApplicationSwitch(Architecture):
         "shunned": "times that it marked a server as unhealthy",
         **BALANCE,
     }
+    tradeoff = Tradeoff(
+        wins="load_imbalance", unmeasured="the work of reading every request", against="transport_switch",
+        measured={"clients": 2, "blocks": 0, "duration": 1}, kill="server-1",
+        events=("notices that server-1 is gone", "instead of server-1"),
+    )  # fmt: skip
 
     servers: int = parameter(4, "servers behind the switch", least=1, most=10_000)
     switch: Literal["ours", "caddy"] = parameter("ours", "the switch: Polyarch's own, or Caddy")

@@ -25,6 +25,7 @@ from polyarch.catalogue.blocks.shop.batches import Checkout, checkout_parameter,
 from polyarch.catalogue.blocks.shop.services import ALL_TABLES, Orchestrator
 from polyarch.catalogue.components.declared import PostgreSQL
 from polyarch.core import (
+    VITAL,
     Architecture,
     BadArguments,
     Failure,
@@ -33,6 +34,7 @@ from polyarch.core import (
     Over,
     System,
     Timeout,
+    Tradeoff,
     Unreachable,
     Web,
     parameter,
@@ -124,6 +126,10 @@ class HighlyAvailable(Architecture):
         "accepted orders survive a crash of any process",
         "no single point of failure: it takes orders after the loss of any one process",
     )
+    tradeoff = Tradeoff(
+        wins=VITAL, pays="cores", against="three_tier", kill="logic-0",
+        events=("notices that logic-0 is gone", "instead of logic-0"),
+    )  # fmt: skip
 
     fronts: int = parameter(2, "web fronts, which all clients know", least=2, most=100)
     servers: int = parameter(2, "logic servers", least=2, most=25)

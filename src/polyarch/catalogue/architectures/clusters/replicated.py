@@ -15,7 +15,7 @@ from polyarch.catalogue.blocks.shop.services import ALL_TABLES
 from polyarch.catalogue.blocks.shop.web import RemoteFront, ShopClient
 from polyarch.catalogue.blocks.traffic.switch import Policy, Switch
 from polyarch.catalogue.components.declared import Caddy, PostgreSQL
-from polyarch.core import Architecture, Http, System, parameter
+from polyarch.core import Architecture, Http, System, Tradeoff, parameter
 from polyarch.jobs.shop import ShopJob
 
 
@@ -29,6 +29,11 @@ class Replicated(Architecture):
         "accepted orders survive a crash of any process",
         "a logic server is no single point of failure",
     )
+    tradeoff = Tradeoff(
+        wins="saturation throughput", pays="cores", against="replicated:servers=1",
+        scene={"service_cost": 0.001}, kill="logic-1",
+        events=("notices that logic-1 is gone", "instead of logic-1"),
+    )  # fmt: skip
 
     servers: int = parameter(3, "logic servers behind the switch", least=1, most=1000)
     switch: Literal["ours", "caddy"] = parameter("ours", "the switch: Polyarch's own, or Caddy")

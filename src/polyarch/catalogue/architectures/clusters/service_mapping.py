@@ -36,7 +36,18 @@ from collections.abc import Sequence
 from typing import Any, ClassVar, Literal
 
 from polyarch.catalogue.blocks.stores.values import Values
-from polyarch.core import Architecture, Failure, Node, Record, System, Timeout, gather, parameter, rpc
+from polyarch.core import (
+    Architecture,
+    Failure,
+    Node,
+    Record,
+    System,
+    Timeout,
+    Tradeoff,
+    gather,
+    parameter,
+    rpc,
+)
 from polyarch.jobs.kv import FRESH, LINEARIZABLE, NOTHING_LOST, KeyValue, Kv, Value
 from polyarch.jobs.lookup import identifier
 
@@ -215,6 +226,10 @@ class ServiceMapping(Architecture):
         "replicated: no read misses an acknowledged write",
     )
     metrics = {"found_share": "cache hit rate of reads"}
+    tradeoff = Tradeoff(
+        wins="saturation throughput", pays="cores", against="service_mapping:mapping=one", kill="server-1",
+        events=("notices that server-1 is gone", "failed"),
+    )  # fmt: skip
 
     mapping: Mapping = parameter("partition", "how the service is mapped to its servers")
     servers: int = parameter(4, "servers; with caches, the first has the data", least=1, most=1000)
@@ -226,6 +241,10 @@ class ServiceMapping(Architecture):
         if self.mapping == "replicate":
             return (LINEARIZABLE,)  # of two reads during a write, the second may use an older copy
         return (LINEARIZABLE, FRESH, NOTHING_LOST) if self.mapping == "cache" else ()
+
+    @property
+    def time_scales(self) -> tuple[float, ...]:
+        return (self.keep,) if self.mapping == "cache" and self.keep else ()
 
     @property
     def faults_not_tolerated(self) -> tuple[str, ...]:

@@ -28,7 +28,7 @@ from polyarch.catalogue.architectures.clusters.application_switch import (
 )
 from polyarch.catalogue.blocks.traffic.switch import Policy
 from polyarch.catalogue.components.declared import Traefik, TransportSwitch
-from polyarch.core import Architecture, System, Verdict, parameter
+from polyarch.core import Architecture, System, Tradeoff, Verdict, parameter
 from polyarch.jobs.compute import ComputeJob
 
 
@@ -42,6 +42,11 @@ class TransportLayerSwitch(Architecture):
         "the switch is a single point of failure",
     )
     metrics = BALANCE
+    tradeoff = Tradeoff(
+        pays="load_imbalance", unmeasured="the work for each request", against="application_switch",
+        measured={"clients": 2, "blocks": 0, "duration": 1}, kill="server-1",
+        events=("notices that server-1 is gone", "instead of server-1"),
+    )  # fmt: skip
 
     servers: int = parameter(4, "servers behind the switch", least=1, most=10_000)
     switch: Literal["ours", "traefik"] = parameter("ours", "the switch: ours, or Traefik, if it is installed")

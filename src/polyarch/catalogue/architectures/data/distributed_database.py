@@ -29,12 +29,14 @@ from polyarch.catalogue.blocks.ports.tables import Tables, Transaction
 from polyarch.catalogue.blocks.stores.accounts import UNOPENED, changed
 from polyarch.catalogue.components.declared import PostgreSQL
 from polyarch.core import (
+    VITAL,
     Architecture,
     BadArguments,
     Failure,
     Node,
     System,
     Timeout,
+    Tradeoff,
     Unreachable,
     gather,
     parameter,
@@ -265,6 +267,10 @@ class DistributedDatabase(Architecture):
         "no single point of failure: any server and any gateway may be lost",
     )
     scales = "servers"
+    tradeoff = Tradeoff(
+        wins=VITAL, pays="messages per operation", against="single_server", kill="server-0",
+        events=("notices that the database server-0 is gone", "instead of the database server-0"),
+    )  # fmt: skip
 
     servers: int = parameter(3, "PostgreSQL servers, over which the rows are spread", least=1, most=50)
     copies: Literal[1, 3, 5] = parameter(3, "copies of each row; fewer if there are not enough servers")

@@ -35,7 +35,18 @@ from polyarch.catalogue.blocks.overlays.dht import DhtClient
 from polyarch.catalogue.blocks.overlays.overlay import TALLY
 from polyarch.catalogue.blocks.overlays.storing import NotOwner, StoringPeer
 from polyarch.catalogue.blocks.stores.erasure import MOST, decode, encode
-from polyarch.core import Architecture, Failure, Record, Refused, System, Verdict, parameter, rpc, settle
+from polyarch.core import (
+    Architecture,
+    Failure,
+    Record,
+    Refused,
+    System,
+    Tradeoff,
+    Verdict,
+    parameter,
+    rpc,
+    settle,
+)
 from polyarch.core.bulk import content, digest
 from polyarch.core.retry import backoff, retry
 from polyarch.jobs.archive import INTACT, NO_FILE_LOST, Archive, ArchiveJob
@@ -292,6 +303,11 @@ class PeerStorage(Architecture):
         "space": "bytes stored on peers, relative to the files' size",
         "repair_traffic": "bytes sent for repairs, relative to the files' size",
     }
+    tradeoff = Tradeoff(
+        wins="lost_files", pays="upkeep", against="peer_storage:needed=1:pieces=2",
+        measured={"fault": "crash:25%:peer@0.1-2"}, kill="peer-3",
+        events=("notices that peer-3 is gone", "as its successor instead of peer-3"),
+    )  # fmt: skip
     faults_not_tolerated = ChordRing.faults_not_tolerated
 
     overlay: Literal["chord", "pastry", "kademlia"] = parameter("chord", "how peers find a file's owner")

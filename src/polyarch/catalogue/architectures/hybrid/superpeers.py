@@ -40,6 +40,7 @@ from polyarch.core import (
     Record,
     Refused,
     System,
+    Tradeoff,
     Verdict,
     oneway,
     parameter,
@@ -328,6 +329,10 @@ class Superpeers(Architecture):
         **TALLY,
         "superpeer_load": "mean lookup messages handled by a superpeer, relative to a leaf",
     }
+    tradeoff = Tradeoff(
+        wins="messages per operation", pays="imbalance", against="flooding", kill="leader",
+        events=("becomes superpeer",),
+    )  # fmt: skip
 
     nodes: int = parameter(16, "peers", least=1)
     clusters: int = parameter(0, "groups of peers; 0: the square root of the number of peers", least=0)

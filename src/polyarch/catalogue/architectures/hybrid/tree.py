@@ -15,7 +15,7 @@ from __future__ import annotations
 import dataclasses
 
 from polyarch.catalogue.blocks.stores.files import ORIGIN, PEER, FilesClient, Holder, Missing, NoSource
-from polyarch.core import Architecture, Bulk, Failure, Future, Picture, System, parameter, rpc
+from polyarch.core import Architecture, Bulk, Failure, Future, Picture, System, Tradeoff, parameter, rpc
 from polyarch.jobs.files import Files
 
 
@@ -85,6 +85,10 @@ class Tree(Architecture):
     source = "Kurose and Ross, Computer Networking, 8th ed., section 2.5"
     jobs = (Files,)
     claims = ("the origin sends the file only to its own children", "the origin is a single point of failure")
+    tradeoff = Tradeoff(
+        wins="first_client_s", pays="last_client_s", against="swarm", kill="peer-0",
+        events=("notices that peer-0 is gone", "becomes seed"),
+    )  # fmt: skip
 
     nodes: int = parameter(16, "clients that download the file", least=1)
     fanout: int = parameter(2, "children of each node; 1: a chain", least=1)

@@ -52,6 +52,7 @@ from polyarch.core import (
     Refused,
     System,
     Timeout,
+    Tradeoff,
     Unreachable,
     gather,
     parameter,
@@ -238,6 +239,11 @@ class MessageBroker(Architecture):
     jobs = (QueueJob,)
     claims = ("producers can publish while all consumers are down",)
     scales = "consumers"
+    tradeoff = Tradeoff(
+        wins="missing", unmeasured="duplicates", against="message_broker:delivery=at-most-once",
+        scene={"work": 0.018}, measured={"batch": 8, "fault": "crash:consumer-0@1-2", "rate": 150},
+        kill="broker-0", events=("notices that the message queue is gone",),
+    )  # fmt: skip
 
     broker: Literal["nats", "redis"] = parameter("nats", "the broker on live runtimes")
     delivery: Literal["at-most-once", "at-least-once", "effectively-once"] = parameter(

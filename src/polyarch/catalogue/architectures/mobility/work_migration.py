@@ -30,6 +30,7 @@ from polyarch.core import (
     Record,
     System,
     Timer,
+    Tradeoff,
     Verdict,
     answers,
     oneway,
@@ -236,6 +237,11 @@ class WorkMigration(Architecture):
         "moved_share": "share of the requests that another computer executed",
         "questions": "queries between computers, for work or about queues, per request",
     }
+    tradeoff = Tradeoff(
+        wins="latency p90", pays="messages per operation", against="work_migration:initiative=none",
+        scene={"work": 0.01, "blocks": 0, "rate": 700}, kill="computer-3",
+        events=("notices that computer-3 is gone", "failed"),
+    )  # fmt: skip
 
     nodes: int = parameter(10, "number of computers; clients are assigned to them in turn", least=1)
     initiative: Initiative = parameter(

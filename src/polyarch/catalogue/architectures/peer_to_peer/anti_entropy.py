@@ -38,7 +38,18 @@ from polyarch.catalogue.blocks.overlays.broadcast import (
     spread_of,
 )
 from polyarch.catalogue.blocks.overlays.cycles import in_cycles
-from polyarch.core import Architecture, Failure, Random, Record, System, Verdict, oneway, parameter, rpc
+from polyarch.core import (
+    Architecture,
+    Failure,
+    Random,
+    Record,
+    System,
+    Tradeoff,
+    Verdict,
+    oneway,
+    parameter,
+    rpc,
+)
 from polyarch.jobs.broadcast import Broadcast
 
 Style = Literal["push", "pull", "push-pull"]
@@ -180,6 +191,10 @@ class AntiEntropyBroadcast(Architecture):
     jobs = (Broadcast,)
     claims = ("no single point of failure", "reaches all", "push-pull: about log3 N cycles")
     metrics = SPREAD
+    tradeoff = Tradeoff(
+        wins="copies_per_delivery", pays="seconds_to_last", against="gossip", kill="peer-3",
+        events=("notices that peer-3 is gone", "instead of peer-3"),
+    )  # fmt: skip
 
     nodes: int = parameter(16, "peers", least=1)
     style: Style = parameter("push-pull", "which side sends its messages in an exchange")

@@ -25,7 +25,18 @@ from typing import Any, Literal
 
 from polyarch.catalogue.blocks.overlays.asking import survey
 from polyarch.catalogue.blocks.overlays.cycles import in_cycles
-from polyarch.core import Architecture, Failure, Node, Record, Refused, System, Verdict, parameter, rpc
+from polyarch.core import (
+    Architecture,
+    Failure,
+    Node,
+    Record,
+    Refused,
+    System,
+    Tradeoff,
+    Verdict,
+    parameter,
+    rpc,
+)
 from polyarch.jobs.aggregate import Aggregate, Gauges, Reading, Readings
 
 Waiting = Literal["cycle", "constant", "exponential"]
@@ -204,6 +215,10 @@ class Averaging(Architecture):
         "spread": "standard deviation of the members' results",
         "error": "error of the mean of the members' results, caused by losses",
     }
+    tradeoff = Tradeoff(
+        pays="error", unmeasured="needing no coordinator", measured={"fault": "loss:10%@0-4"}, kill="peer-3",
+        events=("notices that peer-3 is gone", "failed"),
+    )  # fmt: skip
 
     nodes: int = parameter(16, "peers", least=1)
     period: float = parameter(0.1, "cycle length", least=0.001, unit="s")

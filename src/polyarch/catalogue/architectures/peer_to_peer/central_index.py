@@ -25,6 +25,7 @@ from polyarch.core import (
     Failure,
     Refused,
     System,
+    Tradeoff,
     Verdict,
     parameter,
     rpc,
@@ -163,6 +164,10 @@ class CentralIndex(Architecture):
     jobs = (Lookup,)
     claims = ("lookups in one hop, whatever the number of peers",)
     metrics = TALLY
+    tradeoff = Tradeoff(
+        wins="messages per operation", pays="imbalance", against="flooding", kill="index-0",
+        events=("notices that the index is gone", "failed"),
+    )  # fmt: skip
     faults_not_tolerated = ("drift",)  # a peer with a slow clock refreshes too late, and is forgotten
 
     nodes: int = parameter(16, "peers", least=1)

@@ -39,7 +39,7 @@ from polyarch.catalogue.blocks.overlays.overlay import (
     index_on,
     ring_of,
 )
-from polyarch.catalogue.blocks.overlays.ring import between, within
+from polyarch.catalogue.blocks.overlays.ring import between, located, within
 from polyarch.catalogue.blocks.overlays.storing import StoringPeer
 from polyarch.core import (
     Architecture,
@@ -51,6 +51,7 @@ from polyarch.core import (
     Refused,
     System,
     Timeout,
+    Tradeoff,
     Unreachable,
     Verdict,
     oneway,
@@ -462,6 +463,11 @@ class ChordRing(Architecture):
         "values: linearizable while membership is stable",
     )
     metrics = {**TALLY, **DHT}
+    tradeoff = Tradeoff(
+        wins="links", pays="hops", against="static_peers",
+        scene={"nodes": 24, "successors": 3, "bits": 12}, kill="peer-3",
+        events=("notices that peer-3 is gone", "as its successor instead of peer-3"),
+    )  # fmt: skip
     peer: ClassVar[type[ChordPeer]] = ChordPeer
     client: ClassVar[type[ChordClient]] = ChordClient
 
@@ -488,6 +494,9 @@ class ChordRing(Architecture):
 
     def unsupported(self, job: type) -> str | None:
         return too_many_copies(job, self.replicas, self.successors + 1, f"--successors {self.successors}")
+
+    def locate(self, key: int | str) -> tuple[float, str]:
+        return located(key, self.bits)
 
     def build(self, system: System) -> None:
         if not self.stabilize and self.formation == "joined" and self.nodes > 1:

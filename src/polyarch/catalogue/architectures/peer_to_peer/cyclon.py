@@ -28,7 +28,7 @@ from polyarch.catalogue.blocks.overlays.partial_views import (
     enter_and_link,
     try_to_join,
 )
-from polyarch.core import Failure, Record, System, oneway, parameter, rpc
+from polyarch.core import Failure, Record, System, Tradeoff, oneway, parameter, rpc
 
 
 class Link(Record, array_like=True):
@@ -233,6 +233,10 @@ class CyclonOverlay(ViewsOverlay):
     name = "cyclon"
     source = "Voulgaris, Gavidia, van Steen, CYCLON, Journal of Network and Systems Management 13(2), 2005"
     claims = ("no single point of failure", "views of a fixed size whose graph is like a random one")
+    tradeoff = Tradeoff(
+        wins="upkeep", pays="copies_per_delivery", against="hyparview",
+        scene={"view_size": 6, "shuffle": 3}, kill="peer-3", events=("drops the neighbour",),
+    )  # fmt: skip
 
     view_size: int = parameter(20, "c: links per peer", least=1, formerly="view")
     shuffle: int = parameter(8, "l: links exchanged at a time", least=1)

@@ -20,7 +20,7 @@ from collections.abc import Iterator
 
 from polyarch.catalogue.blocks.overlays.overlay import OverlayClient
 from polyarch.catalogue.blocks.overlays.unstructured import RecentSearches, Unstructured, UnstructuredOverlay
-from polyarch.core import Future, System, Timeout, oneway, parameter, rpc
+from polyarch.core import Future, System, Timeout, Tradeoff, oneway, parameter, rpc
 from polyarch.jobs.lookup import Holder, NotFound
 
 
@@ -127,6 +127,10 @@ class FloodingOverlay(UnstructuredOverlay):
 
     name = "flooding"
     source = "The Gnutella Protocol Specification v0.4, 2001; Lv et al., ICS 2002"
+    tradeoff = Tradeoff(
+        wins="upkeep", pays="messages per operation", against="chord", kill="peer-3",
+        events=("drops the neighbour peer-3", "adds the neighbour"),
+    )  # fmt: skip
 
     ttl: int = parameter(7, "time to live: maximum number of links that a query crosses", least=1, most=1000)
     ring: int = parameter(0, "expanding ring: the first time to live, and its increment; 0: none", least=0)

@@ -31,7 +31,7 @@ from polyarch.catalogue.blocks.overlays.broadcast import (
     News,
     spread_of,
 )
-from polyarch.core import Architecture, System, Verdict, oneway, parameter
+from polyarch.core import Architecture, System, Tradeoff, Verdict, oneway, parameter
 from polyarch.jobs.broadcast import Broadcast
 
 
@@ -69,6 +69,10 @@ class GossipBroadcast(Architecture):
     jobs = (Broadcast,)
     claims = ("no single point of failure", "reaches all with probability e^-e^-(f - ln N)")
     metrics = SPREAD
+    tradeoff = Tradeoff(
+        wins="seconds_to_last", pays="copies_per_delivery", against="multicast", scene={"fanout": 4},
+        kill="peer-3", events=("notices that peer-3 is gone", "still sends tell() to peer-3"),
+    )  # fmt: skip
 
     nodes: int = parameter(16, "peers", least=1)
     fanout: int = parameter(6, "f: others that each peer sends a message to", least=1)

@@ -49,6 +49,7 @@ from polyarch.core import (
     Random,
     Refused,
     System,
+    Tradeoff,
     Unreachable,
     Verdict,
     oneway,
@@ -349,6 +350,10 @@ class HyParViewOverlay(ViewsOverlay):
     name = "hyparview"
     source = "Leitão, Pereira, Rodrigues, HyParView, DSN 2007"
     claims = ("no single point of failure", "every message reaches all while no peer fails")
+    tradeoff = Tradeoff(
+        wins="copies_per_delivery", pays="upkeep", against="cyclon", scene={"active": 3}, kill="peer-3",
+        events=("drops the neighbour peer-3", "adds the neighbour"),
+    )  # fmt: skip
 
     active: int = parameter(5, "active view size (2 forms rings)", least=3)
     passive: int = parameter(30, "passive view size", least=1)

@@ -47,6 +47,7 @@ from polyarch.core import (
     Record,
     Refused,
     System,
+    Tradeoff,
     Verdict,
     oneway,
     parameter,
@@ -307,6 +308,10 @@ class Multicast(Architecture):
     jobs = (Broadcast,)
     claims = ("no single point of failure", "one copy of a message for each peer, while no peer fails")
     metrics = {**SPREAD, **TREE}
+    tradeoff = Tradeoff(
+        wins="copies_per_delivery", pays="seconds_to_last", against="gossip", kill="peer-3",
+        events=("notices that peer-3 is gone", "as its parent instead of peer-3"),
+    )  # fmt: skip
 
     nodes: int = parameter(16, "peers", least=1)
     overlay: Literal["chord", "pastry"] = parameter("chord", "the overlay whose routes form the tree")

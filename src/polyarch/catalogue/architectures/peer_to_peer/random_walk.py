@@ -24,7 +24,7 @@ from typing import Literal
 
 from polyarch.catalogue.blocks.overlays.overlay import OverlayClient
 from polyarch.catalogue.blocks.overlays.unstructured import RecentSearches, Unstructured, UnstructuredOverlay
-from polyarch.core import Failure, Future, Record, System, Timeout, oneway, parameter, rpc
+from polyarch.core import Failure, Future, Record, System, Timeout, Tradeoff, oneway, parameter, rpc
 from polyarch.jobs.lookup import Holder, NotFound
 
 Replication = Literal["none", "owner", "path"]
@@ -223,6 +223,11 @@ class RandomWalks(UnstructuredOverlay):
 
     name = "random_walk"
     source = "Lv, Cao, Cohen, Li, Shenker, Search and replication in unstructured networks, ICS 2002"
+    tradeoff = Tradeoff(
+        wins="messages_per_hit", pays="latency p90", against="flooding",
+        scene={"nodes": 32, "copies": 3, "walkers": 2}, kill="peer-3",
+        events=("drops the neighbour peer-3", "adds the neighbour"),
+    )  # fmt: skip
 
     walkers: int = parameter(16, "walkers per search", least=1, most=1000)
     ttl: int = parameter(1024, "maximum steps per walker", least=1)

@@ -29,8 +29,8 @@ from polyarch.catalogue.blocks.overlays.overlay import (
     figures,
     ring_of,
 )
-from polyarch.catalogue.blocks.overlays.ring import distance, within
-from polyarch.core import Architecture, BadArguments, Failure, System, Verdict, parameter, rpc
+from polyarch.catalogue.blocks.overlays.ring import distance, located, within
+from polyarch.core import Architecture, BadArguments, Failure, System, Tradeoff, Verdict, parameter, rpc
 from polyarch.jobs.lookup import Holder, Lookup, census_of
 
 
@@ -102,6 +102,10 @@ class RingOverlay(Architecture):
     jobs = (Lookup,)
     claims = ("no single point of failure",)
     metrics = TALLY
+    tradeoff = Tradeoff(
+        wins="links", pays="hops", against="chord", kill="peer-3",
+        events=("notices that peer-3 is gone", "as its successor instead of peer-3"),
+    )  # fmt: skip
 
     nodes: int = parameter(16, "peers", least=1)
     bits: int = parameter(32, "bits per identifier", least=1, most=64)
@@ -112,6 +116,9 @@ class RingOverlay(Architecture):
     arrival: float = parameter(0.02, "time between joins", least=0, unit="s")
 
     faults_not_tolerated = ChordRing.faults_not_tolerated
+
+    def locate(self, key: int | str) -> tuple[float, str]:
+        return located(key, self.bits)
 
     def build(self, system: System) -> None:
         if not self.stabilize and self.formation == "joined" and self.nodes > 1:

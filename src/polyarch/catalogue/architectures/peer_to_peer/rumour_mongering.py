@@ -37,7 +37,7 @@ from polyarch.catalogue.blocks.overlays.broadcast import (
     spread_of,
 )
 from polyarch.catalogue.blocks.overlays.cycles import in_cycles
-from polyarch.core import Architecture, Failure, Record, System, Verdict, oneway, parameter, rpc
+from polyarch.core import Architecture, Failure, Record, System, Tradeoff, Verdict, oneway, parameter, rpc
 from polyarch.jobs.broadcast import Broadcast
 
 Style = Literal["push", "pull", "push-pull"]
@@ -174,6 +174,10 @@ class RumourMongering(Architecture):
         "s = e^-m (push)",
     )
     metrics = SPREAD
+    tradeoff = Tradeoff(
+        wins="messages_per_delivery", pays="seconds_to_last", against="anti_entropy", kill="peer-3",
+        events=("notices that peer-3 is gone", "instead of peer-3"),
+    )  # fmt: skip
 
     nodes: int = parameter(16, "peers", least=1)
     style: Style = parameter("push", "which side sends rumours in an exchange")

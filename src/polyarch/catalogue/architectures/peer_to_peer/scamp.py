@@ -33,7 +33,7 @@ from polyarch.catalogue.blocks.overlays.partial_views import (
     enter_and_link,
     try_to_join,
 )
-from polyarch.core import Failure, Future, System, oneway, parameter, rpc
+from polyarch.core import Failure, Future, System, Tradeoff, oneway, parameter, rpc
 
 _CHANCES = 10.0
 """A forwarded subscription is dropped when the probabilities with which it should have been kept add up to
@@ -282,6 +282,10 @@ class ScampOverlay(ViewsOverlay):
     name = "scamp"
     source = "Ganesh, Kermarrec, Massoulié, IEEE Transactions on Computers 52(2), 2003"
     claims = ("no single point of failure", "views of (c + 1) ln n without knowing n")
+    tradeoff = Tradeoff(
+        wins="links", pays="upkeep", against="cyclon", kill="peer-3",
+        events=("notices that peer-3 is gone", "instead of peer-3"),
+    )  # fmt: skip
 
     additional: int = parameter(1, "c: additional copies of a subscription", least=0)
     lease: float = parameter(30.0, "lifetime of a subscription; 0: unlimited", least=0, unit="s")

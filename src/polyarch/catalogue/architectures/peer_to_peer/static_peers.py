@@ -27,6 +27,7 @@ from polyarch.catalogue.blocks.overlays.overlay import (
     figures,
     ring_of,
 )
+from polyarch.catalogue.blocks.overlays.ring import located
 from polyarch.core import (
     Architecture,
     BadArguments,
@@ -34,6 +35,7 @@ from polyarch.core import (
     Picture,
     Record,
     System,
+    Tradeoff,
     Verdict,
     parameter,
     rpc,
@@ -130,6 +132,10 @@ class StaticPeers(Architecture):
     jobs = (Lookup,)
     claims = ("no single point of failure", "lookups in one hop", "no upkeep")
     metrics = TALLY
+    tradeoff = Tradeoff(
+        wins="hops", pays="links", against="chord", scene={"nodes": 32}, kill="peer-3",
+        events=("notices that peer-3 is gone", "instead of peer-3"),
+    )  # fmt: skip
 
     nodes: int = parameter(16, "peers", least=1)
     bits: int = parameter(32, "bits per identifier", least=1, most=64)
@@ -137,6 +143,9 @@ class StaticPeers(Architecture):
 
     # Silent peers are considered dead, and the next one answers in their place.
     faults_not_tolerated = ("pause", "partition", "loss", "delay")
+
+    def locate(self, key: int | str) -> tuple[float, str]:
+        return located(key, self.bits)
 
     def build(self, system: System) -> None:
         addresses = system.addresses("peer", self.nodes)

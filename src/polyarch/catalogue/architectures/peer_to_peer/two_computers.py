@@ -35,6 +35,7 @@ from polyarch.core import (
     Refused,
     System,
     Timeout,
+    Tradeoff,
     Verdict,
     parameter,
     rpc,
@@ -191,6 +192,10 @@ class TwoComputers(Architecture):
         "b_asked": "letters from B to A, for B's users",
         "unanswered": "letters that were not answered in time",
     }
+    tradeoff = Tradeoff(
+        wins="unknown", unmeasured="the ease of programming", against="two_computers:waiting=hold",
+        kill="b-0", events=("notices that b is gone", "failed"),
+    )  # fmt: skip
 
     waiting: Waiting = parameter(
         "serve", "what a computer does while it waits: serve the other one, or nothing"

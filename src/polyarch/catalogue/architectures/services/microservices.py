@@ -15,7 +15,7 @@ from polyarch.catalogue.blocks.shop.services import ALL_TABLES, SHOP, TABLES
 from polyarch.catalogue.blocks.shop.web import ShopClient
 from polyarch.catalogue.blocks.traffic.instances import Instances
 from polyarch.catalogue.components.declared import Nats, PostgreSQL
-from polyarch.core import Architecture, System, parameter, services
+from polyarch.core import Architecture, System, Tradeoff, parameter, services
 from polyarch.jobs.shop import ShopJob
 
 
@@ -29,6 +29,10 @@ class Microservices(Architecture):
         "customers can browse while users, orders, payments, fulfilment or the queue are down",
         "customers can check out while fulfilment or the queue is down",
     )
+    tradeoff = Tradeoff(
+        wins="modules that restart together", pays="latency p50", against="client_server",
+        kill="payments-0", events=("notices that payments is gone", "failed"),
+    )  # fmt: skip
 
     data: Literal["separate", "shared"] = parameter(
         "separate", "a PostgreSQL server for each service, or one for all"

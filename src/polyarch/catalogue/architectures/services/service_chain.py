@@ -17,7 +17,7 @@ from __future__ import annotations
 from typing import Any
 
 from polyarch.catalogue.blocks.traffic.servers import METRICS, PendingRequest, Server, figures
-from polyarch.core import Architecture, Failure, Http, Over, System, Verdict, parameter, rpc
+from polyarch.core import Architecture, Failure, Http, Over, System, Tradeoff, Verdict, parameter, rpc
 from polyarch.core.relay import relaying
 from polyarch.jobs.compute import Compute, ComputeJob
 
@@ -78,6 +78,10 @@ class ServiceChain(Architecture):
     claims = ("each service is a single point of failure",)
     metrics = METRICS
     scales = "services"
+    tradeoff = Tradeoff(
+        wins="saturation throughput", pays="latency p50", against="service_chain:together=true",
+        kill="service-2", events=("notices that service-2 is gone", "failed"),
+    )  # fmt: skip
 
     services: int = parameter(5, "services that a request passes through", least=1, most=1000)
     together: bool = parameter(False, "whether all run in one process: a monolith")

@@ -44,6 +44,7 @@ from polyarch.core import (
     Refused,
     System,
     Timeout,
+    Tradeoff,
     Unreachable,
     Verdict,
     Web,
@@ -357,6 +358,11 @@ class ServiceOriented(Architecture):
         "uses_per_service": "different operations of the portal that a service has answered for",
         "nodejs_share": "share of the calls that were answered by Node.js",
     }
+    tradeoff = Tradeoff(
+        wins="failed", pays="cores", against="service_oriented:instances=1", scene={"weather": "python"},
+        measured={"fault": "crash:datetime-0@1-3"}, kill="datetime-0",
+        events=("notices that datetime-0 is gone", "instead of datetime-0"),
+    )  # fmt: skip
 
     instances: int = parameter(2, "instances of each service in Python", least=1, most=1000)
     weather: Kinds = parameter(

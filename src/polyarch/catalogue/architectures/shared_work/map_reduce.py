@@ -30,10 +30,12 @@ from polyarch.core import (
     Architecture,
     Failure,
     Node,
+    Picture,
     Record,
     Refused,
     System,
     Task,
+    Tradeoff,
     Verdict,
     gather,
     parameter,
@@ -140,6 +142,9 @@ class Master(Words):
         """The number of assigned tasks, and of completed ones."""
         return self.desk.units.given, self.desk.units.accepted
 
+    def picture(self) -> Picture:
+        return self.desk.picture()
+
 
 class Worker(Node):
     """Executes one task after another, and keeps the results of its map tasks."""
@@ -213,6 +218,11 @@ class MapReduce(Architecture):
         "the master is a single point of failure",
     )
     metrics = {"wasted": "tasks assigned per task that was needed"}
+    tradeoff = Tradeoff(
+        wins="latency p50", pays="wasted", against="map_reduce:backup=0", scene={"slow": 4, "clients": 1},
+        measured={"duration": 30}, kill="worker-5",
+        events=("notices that worker-5 is gone", "gives up on worker-5"),
+    )  # fmt: skip
 
     nodes: int = parameter(10, "workers", least=1)
     reducers: int = parameter(4, "parts of the result, which are reduced concurrently", least=1, most=100)

@@ -14,7 +14,7 @@ dominate.  And all machines wait for the slowest; if one is dead, no machine get
 from __future__ import annotations
 
 from polyarch.catalogue.blocks.shared_work.vectors import LINK, Machine, Numbers, Slice, SummingClient, joined
-from polyarch.core import Architecture, System, parameter
+from polyarch.core import Architecture, System, Tradeoff, parameter
 from polyarch.jobs.reduce import Reduce
 
 
@@ -42,6 +42,10 @@ class RingReduce(Architecture):
         "the time hardly grows with the number of machines if the vector is large",
         "each machine is a single point of failure",
     )
+    tradeoff = Tradeoff(
+        wins="sum_s", pays="messages per operation", against="server_reduce", kill="machine-3",
+        events=("notices that machine-3 is gone", "failed"),
+    )  # fmt: skip
 
     nodes: int = parameter(8, "number of machines, each with a vector", least=1)
 

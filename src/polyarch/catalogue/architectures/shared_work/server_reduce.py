@@ -22,7 +22,7 @@ from polyarch.catalogue.blocks.shared_work.vectors import (
     Slice,
     SummingClient,
 )
-from polyarch.core import Architecture, System, gather, parameter, rpc
+from polyarch.core import Architecture, System, Tradeoff, gather, parameter, rpc
 from polyarch.jobs.reduce import Reduce
 
 
@@ -69,6 +69,10 @@ class ServerReduce(Architecture):
         "the time grows with the number of machines",
         "the server is a single point of failure",
     )
+    tradeoff = Tradeoff(
+        wins="messages per operation", pays="sum_s", against="ring_reduce", kill="server-0",
+        events=("notices that the server is gone",),
+    )  # fmt: skip
 
     nodes: int = parameter(8, "number of machines, each with a vector", least=1)
     pipelined: bool = parameter(True, "send the sum of each 8 MB slice while later slices still arrive")

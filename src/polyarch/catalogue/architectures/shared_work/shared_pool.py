@@ -25,6 +25,7 @@ from polyarch.core import (
     Overloaded,
     Record,
     System,
+    Tradeoff,
     Verdict,
     gather,
     parameter,
@@ -202,6 +203,11 @@ class SharedPool(Architecture):
     policy: Policy = parameter("drf", "how the next task is chosen")
 
     scales = "machines"
+    tradeoff = Tradeoff(
+        wins="latency p90", unmeasured="the isolation of users", against="shared_pool:sharing=own",
+        scene={"rate": 500}, kill="machine-1",
+        events=("notices that machine-1 is gone", "instead of machine-1"),
+    )  # fmt: skip
 
     def build(self, system: System) -> None:
         room, names = Needs(self.processors, self.gigabytes), system.addresses("machine", self.machines)

@@ -11,7 +11,7 @@ from polyarch.catalogue.blocks.shop.batches import Checkout, checkout_parameter,
 from polyarch.catalogue.blocks.shop.services import ALL_TABLES
 from polyarch.catalogue.blocks.shop.web import Front, ShopClient
 from polyarch.catalogue.components.declared import PostgreSQL
-from polyarch.core import Architecture, System, parameter
+from polyarch.core import Architecture, System, Tradeoff, parameter
 from polyarch.jobs.shop import ShopJob
 
 
@@ -25,6 +25,10 @@ class ThreeTier(Architecture):
         "accepted orders survive a crash of any tier",
         "each tier is a single point of failure",
     )
+    tradeoff = Tradeoff(
+        wins="saturation throughput", pays="latency p50", against="client_server", kill="logic-0",
+        events=("notices that logic is gone", "failed"),
+    )  # fmt: skip
 
     data_servers: int = parameter(
         1, "PostgreSQL servers; 3 or more form a cluster that survives one failure", least=1, most=20

@@ -59,6 +59,7 @@ from polyarch.core import (
     Record,
     Refused,
     System,
+    Tradeoff,
     gather,
     parameter,
     rpc,
@@ -362,6 +363,10 @@ class TwoTier(Architecture):
         "acknowledged changes survive a crash of the server, which is a single point of failure",
     )
     scales = "cores"
+    tradeoff = Tradeoff(
+        wins="messages per operation", pays="saturation throughput", against="two_tier:split=d",
+        kill="server-0", events=("notices that the server is gone", "failed"),
+    )  # fmt: skip
 
     split: Split = parameter(
         "b", "where the tiers split, from a terminal (a) to a fat client with data of its own (e)"
@@ -379,6 +384,10 @@ class TwoTier(Architecture):
     def not_guaranteed(self, faults: Sequence[str] = ()) -> tuple[str, ...]:
         # A client that reads its cache does not see the newest values, even at the end.
         return (LINEARIZABLE, FRESH, NOTHING_LOST) if self.split == "e" else ()
+
+    @property
+    def time_scales(self) -> tuple[float, ...]:
+        return (self.keep,) if self.split == "e" and self.keep else ()
 
     @property
     def faults_not_tolerated(self) -> tuple[str, ...]:

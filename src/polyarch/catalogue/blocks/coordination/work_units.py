@@ -18,7 +18,7 @@ from collections.abc import Callable, Hashable
 from math import inf
 from typing import Generic, TypeVar
 
-from polyarch.core import Future, Node, Timeout
+from polyarch.core import Future, Node, Picture, Timeout
 
 T = TypeVar("T")
 R = TypeVar("R", bound=Hashable)
@@ -79,6 +79,10 @@ class Units(Generic[T, R]):
         self.last = incarnation << 32
         """The number of the last unit."""
         self.given = self.accepted = 0
+        self.news = ""
+        """The last decision about a late or lying worker, for the viewer."""
+        self._late: dict[float, tuple[str, ...]] = {}
+        """The workers whose tasks got a backup at the same time as the last one."""
 
     def add(self, task: T, accept: Callable[[R], None]) -> None:
         """Add a task."""
@@ -96,6 +100,7 @@ class Units(Generic[T, R]):
             if now - since < self.deadline:
                 break
             self._give_up(oldest)
+            self.news = f"gives up on {oldest}, whose deadline has passed"
         unit = self._next(worker) or self._backup(worker, now)
         if unit is not None:
             self.given += 1
@@ -128,6 +133,7 @@ class Units(Generic[T, R]):
         """A worker has returned a wrong result: it gets no more units, and its votes on open units are
         removed."""
         self.banned.add(worker)
+        self.news = f"bans {worker} for a wrong result"
         self._give_up(worker)
         for unit in self.open.values():
             if unit.results.pop(worker, None) is not None:
@@ -166,11 +172,13 @@ class Units(Generic[T, R]):
 
     def _backup(self, worker: str, now: float) -> Unit[T, R] | None:
         """The unit that has been in progress for longest, if that is unusual for its kind."""
-        for unit, since in self.started.values():
+        for first, (unit, since) in self.started.items():
             usual = self.means.get(type(unit.task), inf)
             late = now - since >= self.backup * usual
             if late and not unit.backed and unit.number in self.open and unit.may_go_to(worker):
                 unit.backed = True
+                self._late = {now: (*self._late.get(now, ()), first)}
+                self.news = f"gives the late task of {' and of '.join(self._late[now])} to another worker too"
                 return unit
         return None
 
@@ -185,6 +193,10 @@ class Desk(Generic[T, R]):
         self.period = period
         self.waiting: dict[str, Future[Unit[T, R]]] = {}
         self.looking = False
+
+    def picture(self) -> Picture:
+        """That of the node with this desk."""
+        return Picture(state={"open tasks": len(self.units.open)}, news=self.units.news)
 
     async def do(self, task: T) -> R:
         """Have a task done, however long it takes, and return the result."""

@@ -12,6 +12,12 @@ from collections.abc import Sequence
 from polyarch.jobs.lookup import identifier
 
 
+def located(key: int | str, bits: int) -> tuple[float, str]:
+    """The place of a key on the viewer's ring, and its identifier (``Architecture.locate``)."""
+    place = identifier(key, bits) if isinstance(key, str) else key % (1 << bits)
+    return place / (1 << bits), str(place)
+
+
 def within(key: int, a: int, b: int) -> bool:
     """Whether ``key`` is in (a, b]: clockwise after ``a`` and not after ``b``.  (a, a] is the whole ring: a
     single node owns all keys."""

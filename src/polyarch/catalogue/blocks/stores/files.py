@@ -176,7 +176,12 @@ class Holder(Node):
         step = -(-count // 128)
         name = "pieces" if step == 1 else f"one piece in {step}"
         cells = Cells(name, [piece in held for piece in range(0, count, step)])
-        return Picture(state={"pieces": f"{len(held)} of {count}"}, cells=cells)
+        return Picture(
+            role="seed" if len(held) == count else "",
+            because="it has the whole file",
+            state={"pieces": f"{len(held)} of {count}"},
+            cells=cells,
+        )
 
 
 async def forged_copies(x: Any, nodes: int) -> dict[str, Any]:

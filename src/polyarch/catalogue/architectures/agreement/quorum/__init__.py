@@ -42,12 +42,14 @@ from polyarch.catalogue.blocks.overlays.ring import Ring
 from polyarch.catalogue.blocks.stores.replicas import until_it_answers
 from polyarch.catalogue.blocks.stores.safeguards import Guarded
 from polyarch.core import (
+    VITAL,
     Failure,
     Node,
     Record,
     Refused,
     System,
     Timeout,
+    Tradeoff,
     Unreachable,
     Verdict,
     answers,
@@ -418,6 +420,10 @@ class Quorum(Guarded):
         "siblings": "keys that some server holds in more than one version",
         "hints": "writes that are held for unavailable servers",
     }
+    tradeoff = Tradeoff(
+        wins=VITAL, pays="messages per operation", against="single_server", kill="server-0",
+        events=("notices that server-0 is gone", "instead of server-0"),
+    )  # fmt: skip
 
     servers: int = parameter(5, "servers on the ring", least=1)
     n: int = parameter(3, "servers that hold a key", least=1)

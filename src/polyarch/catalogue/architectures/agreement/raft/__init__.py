@@ -22,7 +22,7 @@ from polyarch.catalogue.architectures.agreement.raft.server import CANDIDATE, FO
 from polyarch.catalogue.architectures.agreement.raft.snapshots import Snapshots
 from polyarch.catalogue.blocks.stores.replicas import LeaderClient, until_it_answers
 from polyarch.catalogue.blocks.stores.safeguards import Guarded
-from polyarch.core import Cells, Picture, System, Verdict, answers, parameter, settle
+from polyarch.core import VITAL, Cells, Picture, System, Tradeoff, Verdict, answers, parameter, settle
 from polyarch.jobs.kv import Kv
 
 
@@ -60,6 +60,10 @@ class RaftStore(Guarded):
         "snapshot": "entries in the latest snapshot",
         "members": "servers in the configuration of the leader",
     }
+    tradeoff = Tradeoff(
+        wins=VITAL, pays="messages per operation", against="single_server", kill="leader",
+        events=("times out, and asks for votes", "becomes leader"),
+    )  # fmt: skip
 
     servers: int = parameter(5, "servers of the cluster, of which a majority must be alive", least=1)
     spares: int = parameter(0, "spare servers that can join the cluster", least=0)

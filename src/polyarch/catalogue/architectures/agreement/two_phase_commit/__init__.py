@@ -29,7 +29,19 @@ from polyarch.catalogue.architectures.agreement.two_phase_commit.locks import Lo
 from polyarch.catalogue.blocks.stores.accounts import UNOPENED, Aborted, BankClient, BankServer, changed
 from polyarch.catalogue.blocks.stores.at_most_once import RequestId
 from polyarch.catalogue.blocks.stores.safeguards import Guarded
-from polyarch.core import Failure, Node, Record, Refused, System, Verdict, gather, parameter, rpc, settle
+from polyarch.core import (
+    Failure,
+    Node,
+    Record,
+    Refused,
+    System,
+    Tradeoff,
+    Verdict,
+    gather,
+    parameter,
+    rpc,
+    settle,
+)
 from polyarch.core.messages import oneway
 from polyarch.core.retry import backoff, retry
 from polyarch.jobs.bank import CONSERVED, COVERED, SERIALIZABLE, BankJob, Receipt, Statement, check_transfer
@@ -375,6 +387,10 @@ class TwoPhaseCommit(Guarded):
         "in_doubt_account_s": "the sum of such times over all accounts, in account seconds",
         "lost_updates": "committed changes of accounts that another transaction overwrote",
     }
+    tradeoff = Tradeoff(
+        wins="wrong_totals", pays="messages per operation", against="sagas", scene={"totals": 0.1},
+        kill="coordinator-0", events=("notices that the coordinator is gone",),
+    )  # fmt: skip
     Safeguards = Safeguards
 
     shards: int = parameter(3, "shards", least=1)

@@ -45,6 +45,7 @@ from polyarch.core import (
     Request,
     System,
     Timeout,
+    Tradeoff,
     Unreachable,
     Verdict,
     answers,
@@ -265,6 +266,11 @@ class DnsRoundRobin(Architecture):
         "load_imbalance": "requests of the busiest server, divided by the mean",
         "sent_to_dead": "share of the requests that were sent to a dead server",
     }
+    tradeoff = Tradeoff(
+        pays="failed", unmeasured="the load on the front of the cluster", against="application_switch",
+        scene={"answers": 1}, measured={"fault": "crash:server-1@1-3"}, kill="server-1",
+        events=("notices that server-1 is gone", "failed"),
+    )  # fmt: skip
 
     servers: int = parameter(4, "servers behind the name", least=1, most=1000)
     domains: int = parameter(6, "client domains, each with a caching resolver", least=1, most=100_000)

@@ -26,6 +26,7 @@ from polyarch.core import (
     Record,
     Refused,
     System,
+    Tradeoff,
     Verdict,
     answers,
     gather,
@@ -182,6 +183,10 @@ class ChunkStore(Architecture):
     jobs = (Kv,)
     claims = ("linearizable", "the master is a single point of failure", "any R - 1 servers may fail")
     metrics = {"fullest_share": "share of the current chunks that the fullest server holds"}
+    tradeoff = Tradeoff(
+        wins="fullest_share", pays="cores", against="chunk_store:nodes=3", kill="server-1",
+        events=("notices that server-1 is gone", "instead of server-1"),
+    )  # fmt: skip
 
     nodes: int = parameter(9, "servers", least=1)
     replicas: int = parameter(3, "servers that hold each chunk", least=1)

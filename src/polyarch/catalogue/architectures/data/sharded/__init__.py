@@ -32,7 +32,7 @@ from typing import Any, TypeVar
 from polyarch.catalogue.architectures.data.sharded.regions import By, Map, Region, Span, evenly, heavy, place
 from polyarch.catalogue.blocks.stores.keyed import KeyedClient, KeyedServer
 from polyarch.catalogue.blocks.stores.safeguards import Guarded
-from polyarch.core import Failure, Node, Record, Refused, System, Verdict, gather, parameter, rpc
+from polyarch.core import Failure, Node, Record, Refused, System, Tradeoff, Verdict, gather, parameter, rpc
 from polyarch.core.retry import backoff, retry
 from polyarch.jobs.kv import Kv, Value
 
@@ -369,6 +369,11 @@ class Sharded(Guarded):
         "moves": "regions that have moved",
         "refused": "requests to shards that did not own the key, since their last start",
     }
+    tradeoff = Tradeoff(
+        wins="saturation throughput", pays="cores", against="single_server",
+        measured={"handler_cost": "1ms"}, kill="shard-1",
+        events=("notices that shard-1 is gone", "failed"),
+    )  # fmt: skip
     Safeguards = Safeguards
 
     shards: int = parameter(4, "initial number of shards", least=1)

@@ -57,6 +57,7 @@ from polyarch.core import (
     Response,
     System,
     Timeout,
+    Tradeoff,
     Unreachable,
     Verdict,
     answers,
@@ -481,6 +482,10 @@ class Edges(Architecture):
         "evicted": "copies that were evicted",
         "busiest_edge": "requests of the busiest edge, divided by the mean",
     }
+    tradeoff = Tradeoff(
+        wins="latency p50", pays="outdated", against="client_server", scene={"rate": 200}, kill="edge-1",
+        events=("notices that edge-1 is gone", "instead of edge-1"),
+    )  # fmt: skip
 
     edges: int = parameter(4, "caches, in different regions", least=1, most=1000)
     max_age: int = parameter(4, "how long a copy may be used without revalidation", least=0, unit="s")

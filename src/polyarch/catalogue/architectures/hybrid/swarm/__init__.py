@@ -42,6 +42,7 @@ from polyarch.catalogue.components.declared import Libtorrent
 from polyarch.core import (
     Architecture,
     System,
+    Tradeoff,
     Verdict,
     parameter,
     settle,
@@ -65,6 +66,10 @@ class Swarm(Architecture):
         "givers_s": "mean time until the others have it",
         **FORGED,
     }
+    tradeoff = Tradeoff(
+        wins="last_client_s", pays="first_client_s", against="tree", kill="peer-3",
+        events=("drops the unchoked neighbour peer-3", "becomes seed"),
+    )  # fmt: skip
 
     nodes: int = parameter(16, "clients that want the file", least=1)
     neighbours: int = parameter(20, "neighbours that a peer tries to find", least=1)

@@ -40,6 +40,7 @@ from polyarch.core import (
     Refused,
     System,
     Timeout,
+    Tradeoff,
     Verdict,
     Web,
     answers,
@@ -353,6 +354,10 @@ class MobileCode(Architecture):
         "intruders_halted": "hostile programs that the sites stopped",
         "intruders_done": "hostile programs that ended by themselves",
     }
+    tradeoff = Tradeoff(
+        wins="payload", unmeasured="safety", against="mobile_code:paradigm=client-server", kill="site-3",
+        events=("notices that site-3 is gone", "failed"),
+    )  # fmt: skip
 
     paradigm: Paradigm = parameter("remote-evaluation", "what moves")
     mobility: Mobility = parameter(

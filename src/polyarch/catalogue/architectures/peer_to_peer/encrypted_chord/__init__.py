@@ -35,7 +35,7 @@ from polyarch.catalogue.architectures.peer_to_peer.encrypted_chord.sealed import
     sealing_costs,
 )
 from polyarch.catalogue.architectures.peer_to_peer.encrypted_chord.sealing import Authority
-from polyarch.core import Failure, Verdict, rpc, settle
+from polyarch.core import Failure, Tradeoff, Verdict, rpc, settle
 
 
 class SealedChord(Sealed, ChordPeer):
@@ -66,6 +66,11 @@ class EncryptedChord(ChordRing):
         "replay is refused",
     )
     metrics = {**ChordRing.metrics, **SEALED}
+    tradeoff = Tradeoff(
+        pays="bytes per operation", unmeasured="security", against="chord",
+        scene={"nodes": 24, "successors": 3, "bits": 12}, kill="peer-3",
+        events=("notices that peer-3 is gone", "as its successor instead of peer-3"),
+    )  # fmt: skip
 
     authority: Authority | None = None
 

@@ -33,6 +33,7 @@ from polyarch.catalogue.blocks.overlays.dht import DHT, NOT_GUARANTEED, DhtClien
 from polyarch.catalogue.blocks.overlays.forming import formed, until_joined
 from polyarch.catalogue.blocks.overlays.joining import Joining, enter, recover
 from polyarch.catalogue.blocks.overlays.overlay import TALLY, NotAMember, Peer, figures, ring_of
+from polyarch.catalogue.blocks.overlays.ring import located
 from polyarch.catalogue.blocks.overlays.storing import Kept, StoringPeer
 from polyarch.core import (
     Architecture,
@@ -43,6 +44,7 @@ from polyarch.core import (
     Record,
     Refused,
     System,
+    Tradeoff,
     Verdict,
     parameter,
     rpc,
@@ -439,6 +441,11 @@ class KademliaNetwork(Architecture):
         "rpcs": "mean number of peers that were asked in a lookup",
         "dead": "share of the contacts in the buckets (of up to 256 peers) that are not members",
     }
+    tradeoff = Tradeoff(
+        wins="upkeep", pays="messages per operation", against="chord",
+        scene={"nodes": 24, "k": 3, "alpha": 2, "bits": 12}, kill="peer-3",
+        events=("notices that peer-3 is gone", "as its closest contact instead of peer-3"),
+    )  # fmt: skip
 
     nodes: int = parameter(16, "peers", least=1)
     bits: int = parameter(64, "bits per identifier", least=1, most=64)
@@ -466,6 +473,11 @@ class KademliaNetwork(Architecture):
 
     def unsupported(self, job: type) -> str | None:
         return too_many_copies(job, self.replicas, self.k, f"--k {self.k}")
+
+    def locate(self, key: int | str) -> tuple[float, str]:
+        turn, place = located(key, self.bits)
+        prefix = f"{int(place):0{self.bits}b}"[:12]
+        return turn, f"{prefix} ({place})" if self.bits <= 12 else prefix  # messages have the number
 
     def build(self, system: System) -> None:
         addresses = system.addresses("peer", self.nodes)

@@ -41,6 +41,7 @@ from polyarch.catalogue.blocks.overlays.forming import formed, until_joined
 from polyarch.catalogue.blocks.overlays.joining import Joining, enter, recover
 from polyarch.catalogue.blocks.overlays.lost import remember, try_lost_one
 from polyarch.catalogue.blocks.overlays.overlay import TALLY, NotAMember, Peer, figures, ring_of
+from polyarch.catalogue.blocks.overlays.ring import located
 from polyarch.catalogue.blocks.overlays.storing import StoringPeer
 from polyarch.core import (
     Architecture,
@@ -52,6 +53,7 @@ from polyarch.core import (
     Refused,
     System,
     Timeout,
+    Tradeoff,
     Verdict,
     oneway,
     parameter,
@@ -528,6 +530,11 @@ class PastryOverlay(Architecture):
     jobs = (Lookup, Kv)
     claims = ("no single point of failure", "O(log N) hops", "linearizable while membership is stable")
     metrics = {**TALLY, **DHT, **STRETCH}
+    tradeoff = Tradeoff(
+        wins="links", pays="hops", against="static_peers",
+        scene={"nodes": 24, "b": 2, "leaves": 4, "neighbours": 4, "bits": 12}, kill="peer-3",
+        events=("notices that peer-3 is gone", "as its successor instead of peer-3"),
+    )  # fmt: skip
 
     nodes: int = parameter(16, "peers", least=1)
     bits: int = parameter(32, "bits per identifier", least=1, most=64)
@@ -549,6 +556,9 @@ class PastryOverlay(Architecture):
 
     def unsupported(self, job: type) -> str | None:
         return too_many_copies(job, self.replicas, self.leaves // 2 + 1, f"--leaves {self.leaves}")
+
+    def locate(self, key: int | str) -> tuple[float, str]:
+        return located(key, self.bits)
 
     def build(self, system: System) -> None:
         if not self.keep_alive and self.formation == "joined" and self.nodes > 1:

@@ -42,6 +42,7 @@ from polyarch.core import (
     Record,
     Refused,
     System,
+    Tradeoff,
     Verdict,
     first,
     oneway,
@@ -354,7 +355,9 @@ class Swim(FailureDetector):
 
     def picture(self) -> Picture:
         suspects = [address for address in self.order if self.states[address].status != "alive"]
-        return Picture(links={"suspect": suspects}, state={"members": 1 + len(self.order)})
+        dead = [address for address, state in self.states.items() if state.status == "dead"]
+        news = f"now considers {', '.join(dead)} dead" if dead else ""
+        return Picture(links={"suspect": suspects}, state={"members": 1 + len(self.order)}, news=news)
 
 
 class SwimGroup(Architecture):
@@ -369,6 +372,11 @@ class SwimGroup(Architecture):
         "suspicions": "times that a member started to suspect another one",
         "deaths": "times that a member declared another one dead, or was informed of its death",
     }
+    tradeoff = Tradeoff(
+        wins="wrongly_dead", pays="detection_s", against="swim:suspicion=0",
+        measured={"fault": "loss:10%@0-12", "churn": "poisson:0.5:crash", "duration": 13}, kill="peer-3",
+        events=("adds the suspect peer-3", "considers peer-3 dead"),
+    )  # fmt: skip
 
     nodes: int = parameter(16, "peers", least=1)
     period: float = parameter(0.5, "T', a protocol period", least=0.001, unit="s")

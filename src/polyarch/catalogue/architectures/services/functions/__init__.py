@@ -36,7 +36,7 @@ from polyarch.catalogue.architectures.services.functions.handlers import LambdaF
 from polyarch.catalogue.architectures.services.functions.shop import ShopFunctions
 from polyarch.catalogue.blocks.traffic.servers import ComputeClient, Computing
 from polyarch.catalogue.components.declared import LambdaHandler
-from polyarch.core import Http, Over, Refused, System, Web, parameter
+from polyarch.core import Http, Over, Refused, System, Tradeoff, Web, parameter
 from polyarch.jobs.compute import Compute, ComputeJob, Seconds
 
 Flow = Literal["client", "function", "chain"]
@@ -89,6 +89,10 @@ class Functions(OnDemand):
         "a function is no single point of failure: others are started",
         "the gateway is a single point of failure",
     )
+    tradeoff = Tradeoff(
+        wins="cost_ratio", pays="cold_share", scene={"keep": 2, "rate": 1}, measured={"duration": 200},
+        kill="gateway-0", events=("notices that gateway is gone", "failed"),
+    )  # fmt: skip
 
     steps: int = parameter(1, "functions that a request needs, one after another", least=1, most=100)
     flow: Flow = parameter("client", "how functions are called: by the client, by a function, or in a chain")

@@ -33,11 +33,13 @@ from polyarch.catalogue.blocks.coordination.work_units import Desk, Units
 from polyarch.core import (
     Architecture,
     Failure,
+    Picture,
     Record,
     Refused,
     Request,
     Response,
     System,
+    Tradeoff,
     Verdict,
     Web,
     gather,
@@ -136,6 +138,9 @@ class Project(Words, Web):
             return Response(200, PAGE.encode(), "text/html; charset=utf-8")
         return await super().http(request)
 
+    def picture(self) -> Picture:
+        return self.desk.picture()
+
 
 class Volunteer(Node):
     """Repeatedly requests a piece, processes it and returns the result."""
@@ -187,6 +192,10 @@ class Volunteers(Architecture):
         "wasted": "pieces assigned per piece that was needed",
         "banned": "volunteers that were caught by a spot check",
     }
+    tradeoff = Tradeoff(
+        wins="wrong", pays="wasted", against="volunteers:quorum=1", scene={"liars": 2},
+        measured={"duration": 15}, kill="volunteer-7", events=("gives the late task of", "of volunteer-7"),
+    )  # fmt: skip
 
     nodes: int = parameter(20, "volunteers", least=1)
     quorum: int = parameter(2, "number of results that must match", least=1, most=20)

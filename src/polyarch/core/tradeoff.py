@@ -1,0 +1,35 @@
+"""What an architecture is about: where it wins, what it pays for that, and a scene that shows both."""
+
+import dataclasses
+from collections.abc import Mapping
+
+VITAL = "single points of failure"
+"""A figure of comparisons: the number of roles in which the loss of one process stops everything."""
+
+
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class Tradeoff:
+    """``compare`` and ``scale`` show its figures, ``answer`` measures them, and ``run --view`` plays its
+    scene.  It is about the architecture's first job."""
+
+    wins: str = ""
+    """The figure in which it beats its rival: one of ``compare --full``, or one of its own metrics."""
+    pays: str = ""
+    """The figure in which the rival beats it."""
+    unmeasured: str = ""
+    """In place of one of these, if no figure shows it: a phrase such as ``simplicity``."""
+    against: str = ""
+    """The rival, as on the command line.  Without one, the figures are only shown."""
+    scene: Mapping[str, object] = dataclasses.field(default_factory=dict)
+    """Options with which the mechanism can be seen: parameters, and ``rate`` or ``clients``."""
+    measured: Mapping[str, object] = dataclasses.field(default_factory=dict)
+    """Further options that only the measurement of the two figures needs, such as a ``fault``."""
+    kill: str
+    """The process whose death teaches most, or ``leader``."""
+    events: tuple[str, ...]
+    """Parts of the lines that the page lists after that death."""
+
+    @property
+    def figures(self) -> tuple[str, ...]:
+        """The names of its figures."""
+        return tuple(filter(None, (self.wins, self.pays)))

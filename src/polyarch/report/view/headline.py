@@ -1,0 +1,60 @@
+"""The parts of the headline of a run that goes on: an outage, stuck operations, and the job's progress."""
+
+from collections.abc import Iterable, Mapping
+
+from polyarch.core.picture import Snapshot
+from polyarch.experiment.recording.format import Run
+from polyarch.report.view.page import band
+from polyarch.report.view.telling import Told, seconds
+
+_SILENT = 1_000_000
+"""The least number of microseconds without a success that counts as an outage."""
+_DUE = 10
+"""So many operations are almost never missing by chance."""
+
+
+def outage(run: Run, told: Told, load: float) -> str:
+    """How long nothing has succeeded, if operations were due or have failed; otherwise empty.  Faults are
+    named only if one of them began with the outage, and still lasts.  ``load``: the factor of the rate."""
+    o = run.operations
+    good = [(begin, end) for begin, end, outcome in zip(o.begin, o.end, o.outcome) if not outcome]
+    last = max((end for _, end in good), default=0)
+    usual = max(_SILENT, _DUE * 1e6 / (run.rate * load) if run.rate else 0)
+    has_failed = any(begin > last and outcome for begin, outcome in zip(o.begin, o.outcome))
+    lasting = [incident for incident in told.incidents if incident.end is None]
+    if not has_failed and not good and not run.rate:  # the first operations of a closed loop may be long
+        return ""
+    if run.duration - last <= (_SILENT if has_failed else usual):
+        return ""
+    waited = run.duration - last
+    causes = [incident for incident in lasting if last - usual <= incident.start <= last + usual]
+    if not causes:
+        return f"No operation has succeeded for {seconds(waited)}."
+    waited = min(waited, run.duration - causes[0].start)
+    return f"No operation has succeeded for {seconds(waited)}: {', '.join(map(band, lasting))}."
+
+
+def stuck(run: Run, told: Told, unanswered: Iterable[int]) -> str:
+    """The operations that a lasting fault holds up, which no latency shows yet; empty if there are none.
+    ``unanswered``: when those that have not ended were sent."""
+    lasting = [incident for incident in told.incidents if incident.end is None]
+    if not lasting:
+        return ""
+    o, since = run.operations, lasting[0].start
+    longest = max((end - begin for begin, end in zip(o.begin, o.end) if end < since), default=None)
+    if longest is None:
+        return ""
+    patience = max(_SILENT, 2 * longest)
+    count = sum(since - longest <= sent <= run.duration - patience for sent in unanswered)
+    if not count:
+        return ""
+    those = "one operation has" if count == 1 else f"{count:,} operations have"
+    return f"At least {those} been waiting for over {seconds(patience)}: {', '.join(map(band, lasting))}."
+
+
+def living(run: Run, pictures: Mapping[int, Snapshot]) -> dict[str, Snapshot]:
+    """The pictures of the nodes that run now, by address."""
+    crashes = (fault for fault in run.disturbances if fault.kind == "crash" and fault.end is None)
+    dead = {part for fault in crashes for part in fault.who}
+    nodes, parts = run.pictures.nodes, run.pictures.parts
+    return {nodes[node]: picture for node, picture in sorted(pictures.items()) if parts[node] not in dead}

@@ -1,0 +1,99 @@
+"""What each architecture declares about itself is true, and can be seen."""
+
+import pytest
+
+import polyarch as pa
+from polyarch.api.watching import staged
+from polyarch.evidence.answers import answers_of
+from polyarch.evidence.sentences import table_of
+from polyarch.experiment import catalogue
+from polyarch.experiment.recording.format import load_recording
+from polyarch.experiment.settings.options import Conditions
+from polyarch.report.view.telling import tell
+
+NAMES = list(catalogue.architectures())
+CLEAR = 1.05
+
+
+def test_each_architecture_declares_its_own():
+    for kind in catalogue.architectures().values():
+        tradeoff = vars(kind)["tradeoff"]
+        assert len(tradeoff.figures) + bool(tradeoff.unmeasured) == 2
+        assert tradeoff.events
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        name if name in ("kademlia", "map_reduce") else pytest.param(name, marks=pytest.mark.slow)
+        for name in NAMES
+    ],
+)
+def test_a_death_in_its_scene_gives_the_declared_events(name, tmp_path):
+    tradeoff, file = catalogue.architecture(name).tradeoff, tmp_path / "run.json"
+    load, parameters = staged(name, None, Conditions(), {})
+    assert {*parameters, *(one for one in ("rate", "clients") if getattr(load, one))} == {*tradeoff.scene}
+    options = {"rate": load.rate, "clients": load.clients, **parameters}
+    pa.run(
+        name,
+        on="sim",
+        duration=30 if name == "swarm" else 10,
+        faults=f"crash:{tradeoff.kill}@2",
+        record=file,
+        **options,
+    )
+    lines = [line.text for line in tell(load_recording(file).runs[0]).happened if line.at >= 2e6]
+    assert [event for event in tradeoff.events if not any(event in line for line in lines)] == [], lines
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", NAMES)
+def test_it_wins_and_pays_where_it_says(name):
+    kind = catalogue.architecture(name)
+    shown = answers_of(kind)[-1]
+    for seed in 0, 100, 200:
+        table = table_of(pa.compare(shown.job, shown.who, seed=seed, **shown.keywords), shown)
+        rows = table.rows
+        assert bool(table.phrases.get("vital")) is shown.kills
+        for figure in kind.tradeoff.figures:
+            own, *rivals = (cells[0].median for cells in rows[figure].cells)
+            is_higher = rows[figure].high_is_better == (figure == kind.tradeoff.wins)
+            for rival in rivals:
+                assert own > CLEAR * rival if is_higher else rival > CLEAR * own, (figure, seed)
+
+
+def test_the_scene_gives_way_to_the_users_options():
+    assert staged("kademlia", None, Conditions(), {})[1]["k"] == 3
+    assert staged("kademlia", None, Conditions(), {"nodes": 1000})[1] == {"nodes": 1000}
+    assert staged("kademlia:k=8", None, Conditions(), {})[1] == {}
+    assert staged("edges", None, Conditions(clients=2), {})[0] == Conditions(clients=2)
+    assert staged("edges", "files", Conditions(), {})[0] == Conditions()
+
+
+def test_a_subclass_does_not_inherit_the_claim():
+    assert type("Mine", (catalogue.architecture("raft"),), {}).tradeoff is None
+
+
+QUICK = {"formation": "converged", "saturate": False, "duration": 0.5, "rounds": 1}
+
+
+def test_a_sweep_shows_the_largest_difference_before_its_winner():
+    text = " ".join(pa.compare("lookup", "chord,flooding", vary="nodes=8,32", **QUICK).text().split())
+    assert text.index("messages per operation chord") < text.index("latency")
+    assert text.index("The largest difference at nodes = 32 is in messages per operation") < text.index("By ")
+
+
+def test_a_comparison_names_the_price_of_its_winner():
+    largest, winner, *_, price = pa.compare("lookup", "chord,flooding", kills=False, **QUICK).answer
+    assert largest.startswith("The largest difference is in messages per operation: ")
+    assert winner.startswith("flooding is best by links")
+    assert price == "For its lead, flooding pays with messages per operation."
+
+
+def test_a_scaling_leads_to_the_figures_that_throughput_does_not_show():
+    found = pa.scale("ring_overlay", nodes=[2, 3, 4], rounds=1, clients=2, duration=0.05, workers=1)
+    assert "worse on hops per lookup" in " ".join(found.text().split())
+    assert found.tradeoff_command.startswith("polyarch compare lookup ring_overlay ")
+    assert found.tradeoff_command.endswith(" --vary nodes=2,3,4 --no-saturate")
+    out = pa.compare("lookup", "ring_overlay", vary="nodes=4,8", **QUICK).text()
+    assert out.index(" links ") < out.index(" hops ") < out.index("latency")
