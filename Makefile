@@ -46,7 +46,7 @@ INSTALLED_CLUSTER := $(VENV)/.installed-cluster
 
 BUILD_KERNEL := POLYARCH_KERNEL=python $(BIN)/python compiled/build.py
 BUILD_TRACER := $(BIN)/python -m polyarch.checking.foreign.tracer.build
-BUILD_CLOCK := $(BIN)/python -m polyarch.own_systems.clock.build
+BUILD_CLOCK := $(BIN)/python -m polyarch.own_systems.instruments.clock.build
 UNLIMITED := -o faulthandler_timeout=0
 
 .PHONY: install demo test test-all test-rest fast wheel docs lint clean help

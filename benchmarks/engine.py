@@ -28,7 +28,7 @@ from pathlib import Path
 from typing import Any
 
 from common import arguments, emit, environment, paired_ratio, shown, spread
-from polyarch.own_systems.sandbox.engine.connection import compose_program
+from polyarch.own_systems.readers.engine import compose_program
 
 SHOP = Path(__file__).parents[1] / "examples/shop/compose.yaml"
 START_RATIO, ADDED_US, QUICK_S, END_S = 1.5, 100.0, 45.0, 5.0

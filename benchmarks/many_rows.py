@@ -16,7 +16,7 @@ from collections.abc import Callable
 from polyarch.diagnosis.oracle.checkers.work import judge
 from polyarch.diagnosis.oracle.observation import Answer, Context, Observation
 from polyarch.diagnosis.oracle.usual.requests import Usual
-from polyarch.own_systems.feeds.feed import Change
+from polyarch.own_systems.instruments.feeds.feed import Change
 
 SHAPES: dict[str, Callable[[int, int], dict[str, object]]] = {
     "distinct": lambda row, run: {"name": f"item {row}"},

@@ -56,7 +56,7 @@ def compile_in(root: Path, *, required: bool) -> list[Path]:
     """Compile what is out of date, beside the source, so that later builds reuse it; returns the files."""
     package = root / "src" / "polyarch"
     tracer = package / "checking" / "foreign" / "tracer"
-    clock = package / "own_systems" / "clock"
+    clock = package / "own_systems" / "instruments" / "clock"
     # The installer's own PYTHONPATH leads to Cython.
     path = os.pathsep.join(filter(None, [str(package.parent), os.environ.get("PYTHONPATH")]))
     environment = os.environ | {"PYTHONPATH": path, "POLYARCH_KERNEL": "python"}

@@ -9,7 +9,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 import polyarch as pa
-from polyarch.own_systems.description import UNKNOWN_STORE
+from polyarch.own_systems.description.model import UNKNOWN_STORE
 from rewinding import running
 
 PROJECT = Path(__file__).with_name("systems") / "projects/stores"

@@ -9,8 +9,8 @@ from urllib.parse import quote, urlencode
 import urllib3
 
 from polyarch.core import Response
-from polyarch.own_systems.workload.formats.curl import FORM, basic
-from polyarch.own_systems.workload.recording.exchanges import Exchange
+from polyarch.own_systems.journeys.recording.exchanges import Exchange
+from polyarch.own_systems.requests.formats.curl import FORM, basic
 
 
 def post(body, kind="application/json", target="/save"):

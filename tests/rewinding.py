@@ -14,8 +14,8 @@ from msgspec.structs import replace
 
 from polyarch.diagnosis.lab.runner.changes import Changes
 from polyarch.diagnosis.lab.stores import Stores
-from polyarch.own_systems.feeds.feed import net
-from polyarch.own_systems.sandbox.client import Lab
+from polyarch.own_systems.instruments.feeds.feed import net
+from polyarch.own_systems.sandbox.local.client import Lab
 from polyarch.own_systems.system import OwnSystem, laboratory
 from polyarch.runtimes.supervise.guardian import Janitor
 

@@ -31,6 +31,21 @@ DIAGNOSIS = [
 ]
 """The same within ``diagnosis``."""
 
+ROOMS = [
+    f"own_systems.{name}"
+    for name in (
+        "system",
+        "journeys",
+        "requests",
+        "sandbox",
+        "readers",
+        "products",
+        "instruments",
+        "description",
+    )
+]
+"""The same within ``own_systems``."""
+
 BELOW_EXPERIMENT = [
     "core", "jobs", "runtimes", "catalogue.architectures", "catalogue.course", "experiment.measure",
     "experiment.catalogue", "experiment.errors", "experiment.interrupts", "experiment.prescan",
@@ -41,6 +56,9 @@ UPWARDS = {
     "experiment.settings.applications": ["choosing.applications"],
     # Once it is measured, an own system is simulated as an application.
     "own_systems.system": ["choosing.applications", "choosing.measured_users", "experiment.results.profile"],
+    # A recording in the settings becomes a visit, and a migration is written like a setup.
+    "own_systems.requests.visits": ["own_systems.journeys.recording"],
+    "own_systems.sandbox.versions.migration": ["own_systems.requests.visits"],
     # The machines of a cluster run the sandboxes of own systems.
     "runtimes.cluster": ["own_systems"],
 }
@@ -62,7 +80,8 @@ MAY_IMPORT = {
         "own_systems.system",
         "own_systems.readers.detect",
     ],
-    "own_systems": ["core", "jobs.pay_per_use", "runtimes", "own_systems"],
+    "own_systems": [],
+    **{name: [*ROOMS[at:], "core", "jobs.pay_per_use", "runtimes"] for at, name in enumerate(ROOMS)},
     "cli": ["core", "runtimes", "experiment", "checking", "choosing", "report", "api", "evidence", "cli"],
     "__main__": ["cli", "compiled"],
     "catalogue.architectures": [
@@ -233,6 +252,7 @@ def test_a_cycle_is_found() -> None:
         ("choosing.studies.compare", "from polyarch.diagnosis import diagnose"),
         ("diagnosis.outages.diagnose", "from polyarch.report.deploy import plan"),
         ("diagnosis.lab.lab", "from polyarch.diagnosis.engine.ledger import Ledger"),
+        ("own_systems.products.known", "from polyarch.own_systems.sandbox.local import client"),
         ("api", "from polyarch.evidence import claims"),
     ],
 )
@@ -254,15 +274,23 @@ def test_the_simulator_needs_nothing_of_a_live_system() -> None:
 
 
 def test_the_oracle_needs_no_sandbox_and_no_clock() -> None:
-    records = "diagnosis.oracle", "runtimes.links.call_names", "own_systems.feeds.feed", "runtimes.faults"
+    records = (
+        "diagnosis.oracle",
+        "runtimes.links.call_names",
+        "own_systems.instruments.feeds.feed",
+        "runtimes.faults",
+    )
     records += "experiment.results", "experiment.probes.outage", "experiment.trial.spec"
     records += ("experiment.trial.aggregate",)  # figures of a history
-    records += "own_systems.products", "own_systems.workload.job", "own_systems.description"
-    records += "runtimes.links.ledger", "runtimes.links.call_faults", "own_systems.stand_ins.records"
-    records += "own_systems.sandbox.messages", "own_systems.sandbox.operations"  # records and interfaces
+    records += "own_systems.products", "own_systems.requests.job", "own_systems.description.model"
+    records += "runtimes.links.ledger", "runtimes.links.call_faults", "own_systems.description.outside"
+    records += (
+        "own_systems.instruments.messages",
+        "own_systems.instruments.operations",
+    )  # records and interfaces
     records += "runtimes.links.protocols.names", "runtimes.links.protocols.private"  # the names of calls
-    records += ("own_systems.workload.markup",)  # the tags of a page
-    records += ("own_systems.workload.user.KEPT",)
+    records += ("own_systems.requests.markup",)  # the tags of a page
+    records += ("own_systems.requests.user.KEPT",)
     allowed = ("polyarch.core", *(f"polyarch.{name}" for name in records))
     for path in (SOURCE / "diagnosis" / "oracle").rglob("*.py"):
         for node in ast.walk(ast.parse(path.read_text())):

@@ -14,8 +14,8 @@ from polyarch import api
 from polyarch.api import stores
 from polyarch.api.command_options import OUTPUTS, SPELLINGS
 from polyarch.checking.stores.subject import subject_of
+from polyarch.own_systems.requests.job import Requests
 from polyarch.own_systems.system import OwnSystem
-from polyarch.own_systems.workload.job import Requests
 
 FUNCTIONS = {name.rstrip("_"): name for name in api._HOMES if name.islower()}
 OF_OWN_SYSTEMS = {*OwnSystem.parameters, *Requests.parameters, "audit"}  # it becomes the parameter final

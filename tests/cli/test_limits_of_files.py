@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from polyarch.core import limits
-from polyarch.own_systems.readers.container_paths import CONFIGURATION
+from polyarch.own_systems.description.container_paths import CONFIGURATION
 
 COMMANDS = {
     "replay FILE": limits.SCHEDULE,

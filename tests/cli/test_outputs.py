@@ -14,7 +14,7 @@ import polyarch as pa
 from polyarch.cli.main import app
 from polyarch.experiment.results import outputs
 from polyarch.experiment.results.files import is_ours, write_file
-from polyarch.own_systems.logs import log_folder
+from polyarch.own_systems.description.logs import log_folder
 from polyarch.report.deploy.folder import write_export
 
 STORED = Path(__file__).parents[1] / "releases" / "stored"

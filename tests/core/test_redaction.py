@@ -10,8 +10,8 @@ from polyarch.checking.stores.records import Operation
 from polyarch.core import Record, redaction
 from polyarch.core.redaction import redacted, redacted_log, remember, without_secrets
 from polyarch.experiment import catalogue
-from polyarch.own_systems.description import Description, Project, Service, Volume
-from polyarch.own_systems.masking import remember_secrets
+from polyarch.own_systems.description.masking import remember_secrets
+from polyarch.own_systems.description.model import Description, Project, Service, Volume
 
 
 @pytest.mark.parametrize(

@@ -20,8 +20,8 @@ from polyarch.diagnosis.lab.journeys.visible import page_of
 from polyarch.diagnosis.oracle.aims import Call
 from polyarch.diagnosis.oracle.observation import Answer, Context, Observation, Timed
 from polyarch.diagnosis.oracle.passages import Moment, Passage
-from polyarch.own_systems.feeds.feed import Change
-from polyarch.own_systems.workload.recording.substitutes import substitutes, with_substitutes
+from polyarch.own_systems.instruments.feeds.feed import Change
+from polyarch.own_systems.journeys.recording.substitutes import substitutes, with_substitutes
 
 CONTEXT = Context(products={"web": "", "db": "PostgreSQL"}, feeds=("db",))
 

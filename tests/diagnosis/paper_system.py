@@ -24,7 +24,7 @@ from polyarch.diagnosis.lab.runner.perform import VisitRunner
 from polyarch.diagnosis.lab.runner.visits import answer_of
 from polyarch.diagnosis.oracle.aims import LOST_REPLY, LOST_REQUEST, Call
 from polyarch.diagnosis.oracle.observation import Answer, Context, Observation, Timed
-from polyarch.own_systems.feeds.feed import Change
+from polyarch.own_systems.instruments.feeds.feed import Change
 
 
 class PaperSystem:

@@ -23,9 +23,9 @@ from polyarch.diagnosis.lab.runner.changes import Column, Inventory
 from polyarch.diagnosis.oracle.aims import Call
 from polyarch.diagnosis.oracle.observation import Answer, Context, Observation, Timed
 from polyarch.diagnosis.oracle.passages import Moment, Passage
-from polyarch.own_systems.feeds.feed import Change
-from polyarch.own_systems.versions.merging import NEW, OLD
-from polyarch.own_systems.versions.migration import Task
+from polyarch.own_systems.instruments.feeds.feed import Change
+from polyarch.own_systems.sandbox.versions.merging import NEW, OLD
+from polyarch.own_systems.sandbox.versions.migration import Task
 
 CONTEXT = Context(products={"web": "", "worker": "", "db": "PostgreSQL", "cache": "Redis"}, feeds=("db",))
 

@@ -23,7 +23,7 @@ from polyarch.diagnosis.oracle.checkers import overtaking
 from polyarch.diagnosis.oracle.checkers.work import judge
 from polyarch.diagnosis.oracle.observation import Answer, Context, Http, Observation, Recovery, Timed
 from polyarch.diagnosis.oracle.usual.requests import Usual
-from polyarch.own_systems.feeds.feed import Change
+from polyarch.own_systems.instruments.feeds.feed import Change
 from polyarch.report.own_system.sequence_diagram import sequence_diagram
 from polyarch.report.own_system.services import service_sentences
 

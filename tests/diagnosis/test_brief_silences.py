@@ -7,8 +7,8 @@ import dataclasses
 from types import SimpleNamespace
 
 from polyarch.diagnosis.lab.instances.waits import Waits
-from polyarch.own_systems.clock.dials import Sleeper
-from polyarch.own_systems.clock.keeper import Reading
+from polyarch.own_systems.instruments.clock.dials import Sleeper
+from polyarch.own_systems.instruments.clock.keeper import Reading
 
 SILENCE = 0.39
 

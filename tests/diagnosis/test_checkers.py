@@ -16,7 +16,7 @@ from polyarch.diagnosis.oracle.observation import Answer, Context, Http, Observa
 from polyarch.diagnosis.oracle.outages import LiveOutage, Observed
 from polyarch.diagnosis.oracle.usual.facts import Place, facts_of
 from polyarch.diagnosis.oracle.usual.requests import Usual
-from polyarch.own_systems.feeds.feed import WAITING, Change
+from polyarch.own_systems.instruments.feeds.feed import WAITING, Change
 
 CALLS = ["INSERT INTO orders", "UPDATE users", "UPDATE orders"]
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from polyarch.core.outcomes import Done
 from polyarch.diagnosis.oracle.checkers.consequences import Answers, Work
-from polyarch.own_systems.workload.job import Audit
+from polyarch.own_systems.requests.job import Audit
 
 NAMES = ("1000000000000001", "1000000000000002", "1000000000000003", "1000000000000004")
 

@@ -12,8 +12,8 @@ from polyarch.diagnosis.checks.architectures.databases import attached_poolers
 from polyarch.diagnosis.checks.architectures.findings import finding
 from polyarch.diagnosis.findings.record import Moved
 from polyarch.diagnosis.lab.instances import steps
-from polyarch.own_systems.attachments.postgresql_wire import Message, query
-from polyarch.own_systems.attachments.session_state import SessionState
+from polyarch.own_systems.products.catalogue.postgresql.session_state import SessionState
+from polyarch.own_systems.products.catalogue.postgresql.wire import Message, query
 
 
 class Database(PaperMoves):

@@ -25,8 +25,8 @@ from polyarch.diagnosis.oracle.checkers.loads import LoadChecker
 from polyarch.diagnosis.oracle.observation import Answer, Http, Observation, Recovery, Timed
 from polyarch.diagnosis.oracle.usual.facts import Place
 from polyarch.diagnosis.outages.totals import _gaps_under_load, writes_of_visits
-from polyarch.own_systems.feeds.feed import Change
-from polyarch.own_systems.workload.visits import Script
+from polyarch.own_systems.instruments.feeds.feed import Change
+from polyarch.own_systems.requests.visits import Script
 
 PAY = "POST /bill"
 

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from polyarch.diagnosis.lab.runner.learning import names_a_write
-from polyarch.own_systems.workload.job import Requests
+from polyarch.own_systems.requests.job import Requests
 
 
 @pytest.mark.parametrize(

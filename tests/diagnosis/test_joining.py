@@ -12,8 +12,8 @@ from polyarch.diagnosis.lab.runner.draws import draws, with_variants
 from polyarch.diagnosis.oracle.aims import Call
 from polyarch.diagnosis.oracle.call_records import CallResult, Calls, Gap, RequestCalls, Struck
 from polyarch.diagnosis.outages.joining import NOTHING_APPLIES, joined, joined_calls
-from polyarch.own_systems.workload.job import CONFIRMED, ONCE
-from polyarch.own_systems.workload.visits import Script, label, scripts_of
+from polyarch.own_systems.requests.job import CONFIRMED, ONCE
+from polyarch.own_systems.requests.visits import Script, label, scripts_of
 
 VISIT = "POST /orders/{unique}"
 

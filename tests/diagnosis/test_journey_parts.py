@@ -16,9 +16,9 @@ from polyarch.diagnosis.oracle.checkers.work import judge
 from polyarch.diagnosis.oracle.observation import Answer, Context, Observation, Timed
 from polyarch.diagnosis.oracle.usual.background import pauses_in
 from polyarch.diagnosis.oracle.usual.requests import Usual
-from polyarch.own_systems.feeds.feed import Change
-from polyarch.own_systems.workload.recording.people import People
-from polyarch.own_systems.workload.recording.substitutes import substitutes, with_substitutes
+from polyarch.own_systems.instruments.feeds.feed import Change
+from polyarch.own_systems.journeys.recording.people import People
+from polyarch.own_systems.journeys.recording.substitutes import substitutes, with_substitutes
 from polyarch.runtimes.links.call_faults import REQUEST, Message, Point
 from polyarch.runtimes.links.protocols.names import may_write
 from polyarch.runtimes.links.protocols.sql import form_of, statement_name

@@ -15,7 +15,7 @@ from polyarch.diagnosis.findings.record import Finding
 from polyarch.diagnosis.lab.steps import Reference
 from polyarch.diagnosis.oracle.checkers import overtaking
 from polyarch.diagnosis.oracle.usual.requests import Usual
-from polyarch.own_systems.feeds.feed import WAITING, Change
+from polyarch.own_systems.instruments.feeds.feed import WAITING, Change
 
 RED, BLUE = label("red"), label("blue")
 QUEUED = (Change("redis", "jobs", WAITING, "1", None, "{}"),)

@@ -6,7 +6,7 @@ from types import SimpleNamespace as Fake
 import pytest
 
 from polyarch.diagnosis.lab.journeys import watching
-from polyarch.own_systems.feeds.feed import Change
+from polyarch.own_systems.instruments.feeds.feed import Change
 
 
 @pytest.mark.parametrize(("seconds", "tables", "waits"), [(9.0, 3, True), (0.5, 170, True), (0.5, 3, False)])

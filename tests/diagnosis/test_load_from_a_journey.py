@@ -9,7 +9,7 @@ import pytest
 
 from polyarch.core import Done
 from polyarch.diagnosis.lab.load.from_a_journey import adopt_the_journey, rehearse, with_unique
-from polyarch.own_systems.workload.job import Requests
+from polyarch.own_systems.requests.job import Requests
 
 STEPS = [
     "POST /login",

@@ -23,8 +23,8 @@ from polyarch.diagnosis.lab.journeys.visible import page_of, with_embedded_json
 from polyarch.diagnosis.oracle.aims import Call
 from polyarch.diagnosis.oracle.observation import Timed
 from polyarch.experiment.errors import BadUse
-from polyarch.own_systems.feeds.feed import Change
-from polyarch.own_systems.workload.recording.substitutes import substitutes
+from polyarch.own_systems.instruments.feeds.feed import Change
+from polyarch.own_systems.journeys.recording.substitutes import substitutes
 
 AROUND_A_WRITE = "GET /note", "POST /note", "GET /note"
 BOTH = pytest.mark.parametrize("move", ["replicas", "functions"])

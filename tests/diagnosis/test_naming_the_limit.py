@@ -22,7 +22,7 @@ from polyarch.experiment.results.profile import Span
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.trial.trial import Trial
-from polyarch.own_systems.description import Service
+from polyarch.own_systems.description.model import Service
 from polyarch.report.limits import limit_sentences, overhead_sentences
 from polyarch.runtimes.links.ledger import Exchange
 

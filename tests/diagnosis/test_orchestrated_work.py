@@ -15,7 +15,7 @@ from polyarch.diagnosis.oracle.checkers.sagas import has_turned_back, passes_job
 from polyarch.diagnosis.oracle.checkers.work import judge
 from polyarch.diagnosis.oracle.observation import Answer, Context, Observation, Timed
 from polyarch.diagnosis.oracle.usual.requests import Usual
-from polyarch.own_systems.feeds.feed import Change
+from polyarch.own_systems.instruments.feeds.feed import Change
 
 CONTEXT = Context(
     products={"web": "", "boss": "", "pay": "", "stock": "", "db": "PostgreSQL", "bus": "Kafka"},

@@ -8,7 +8,7 @@ from polyarch.diagnosis.oracle.call_records import WRONG
 from polyarch.diagnosis.oracle.checkers import exceptions, principle
 from polyarch.diagnosis.oracle.checkers.work import judge
 from polyarch.diagnosis.oracle.observation import Answer
-from polyarch.own_systems.feeds.feed import WAITING, Change
+from polyarch.own_systems.instruments.feeds.feed import WAITING, Change
 
 
 def page(*changes):

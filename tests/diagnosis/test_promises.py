@@ -17,7 +17,7 @@ from polyarch.diagnosis.oracle.checkers.sequences import (
 )
 from polyarch.diagnosis.oracle.observation import Answer, Context, Observation
 from polyarch.diagnosis.oracle.usual.requests import Usual
-from polyarch.own_systems.feeds.feed import Change
+from polyarch.own_systems.instruments.feeds.feed import Change
 
 OK = Answer("POST /", "accepted", "200")
 

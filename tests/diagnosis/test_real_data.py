@@ -15,12 +15,12 @@ from polyarch.diagnosis.oracle.aims import Call
 from polyarch.diagnosis.oracle.observation import Answer, Observation, Timed
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
-from polyarch.own_systems.description import Description, Service
-from polyarch.own_systems.feeds.feed import Change
-from polyarch.own_systems.sandbox.shared_network import PortsLaboratory
-from polyarch.own_systems.stand_ins.records import OutsideHost
+from polyarch.own_systems.description.model import Description, Service
+from polyarch.own_systems.description.outside import OutsideHost
+from polyarch.own_systems.instruments.feeds.feed import Change
+from polyarch.own_systems.requests.visits import Script, step_of
+from polyarch.own_systems.sandbox.fenced.shared_network import PortsLaboratory
 from polyarch.own_systems.system import RunningProgram, _opened
-from polyarch.own_systems.workload.visits import Script, step_of
 from polyarch.runtimes.component import ComponentError
 
 PRIVILEGED = SimpleNamespace(allow=("network",))
@@ -108,7 +108,7 @@ def test_a_saved_journey_is_not_played_where_programs_can_pass_the_wires(fields,
 
 
 def test_a_sealed_copy_does_not_start_where_programs_can_pass_the_wires(tmp_path, monkeypatch):
-    monkeypatch.setattr("polyarch.own_systems.sandbox.engine.containers.Containers.open", AsyncMock())
+    monkeypatch.setattr("polyarch.own_systems.sandbox.containers.containers.Containers.open", AsyncMock())
     fields = {"outside": OUTSIDE, "logs": str(tmp_path)}
     with pytest.raises(ComponentError, match=r"ledger\.test:80, because its programs .* --resend"):
         PortsLaboratory.make_places(Mock(description=sandbox(allow=("network",), **fields).description))

@@ -8,7 +8,7 @@ from polyarch.diagnosis.lab.runner.references import References
 from polyarch.diagnosis.oracle.checkers.races import judge_race
 from polyarch.diagnosis.oracle.observation import Answer, Context, Observation
 from polyarch.diagnosis.oracle.usual.requests import Usual
-from polyarch.own_systems.feeds.feed import WAITING, Change
+from polyarch.own_systems.instruments.feeds.feed import WAITING, Change
 
 CONTEXT = Context(feeds=("db", "redis"))
 RECEIPT = Change("db", "receipts", "row", "1", None, '{"gift": "wedding"}')

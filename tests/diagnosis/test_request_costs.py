@@ -24,7 +24,7 @@ from polyarch.diagnosis.capacity.traffic_mix import group_of, usual_mix
 from polyarch.diagnosis.capacity.warming import until_compiled, warm_up
 from polyarch.diagnosis.oracle.aims import Call
 from polyarch.diagnosis.oracle.observation import Observation, Timed
-from polyarch.own_systems.workload.sending.connections import Door
+from polyarch.own_systems.requests.sending.connections import Door
 
 STEP = SimpleNamespace(service="web", sent=Request("POST", "/orders"))
 

@@ -11,7 +11,7 @@ from polyarch.api.saving import with_saved_findings
 from polyarch.diagnosis.findings.damage import BYPASSED
 from polyarch.diagnosis.findings.record import Diagnosis, Finding
 from polyarch.diagnosis.findings.saved import read_finding
-from polyarch.own_systems.feeds.feed import Change
+from polyarch.own_systems.instruments.feeds.feed import Change
 
 SEAT = Finding(
     kind="race", part="db", fault="race", cause="race", service="web", request="POST /seat",

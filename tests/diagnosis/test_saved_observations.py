@@ -21,7 +21,7 @@ from polyarch.diagnosis.oracle.observation import Context, Observation
 from polyarch.diagnosis.oracle.outages import LiveOutage, Observed
 from polyarch.diagnosis.oracle.parts import Parts
 from polyarch.diagnosis.oracle.usual.requests import Usual
-from polyarch.own_systems.description import Service
+from polyarch.own_systems.description.model import Service
 
 PROJECTS = Path(__file__).parents[1] / "systems/projects"
 KINDS = {

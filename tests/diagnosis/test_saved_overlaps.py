@@ -23,7 +23,7 @@ from polyarch.diagnosis.oracle.checkers.races import judge_race, unsteady_work
 from polyarch.diagnosis.oracle.checkers.repeats import judge_repeat, work_done_again
 from polyarch.diagnosis.oracle.observation import Context, Observation
 from polyarch.diagnosis.oracle.usual.requests import Usual
-from polyarch.own_systems.feeds.feed import Change
+from polyarch.own_systems.instruments.feeds.feed import Change
 
 Samples = list[Observation]
 FILES = {

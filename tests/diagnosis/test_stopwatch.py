@@ -7,7 +7,7 @@ import pytest
 
 from polyarch.diagnosis.oracle.usual.reach import Reach
 from polyarch.diagnosis.outages.runner.timeouts import Stopwatch
-from polyarch.own_systems.sandbox.operations import Connection
+from polyarch.own_systems.instruments.operations import Connection
 
 
 class Payment:

@@ -17,10 +17,10 @@ from polyarch.diagnosis.engine.ledger import Ledger
 from polyarch.diagnosis.lab.instances.steps import Restore
 from polyarch.diagnosis.lab.instances.version_stage import VersionStage
 from polyarch.diagnosis.lab.runner.changes import Changes, Unreadable
-from polyarch.own_systems.feeds.mongodb import MongoDb
-from polyarch.own_systems.feeds.sql import Sql, Table
-from polyarch.own_systems.versions.migration import Task
-from polyarch.own_systems.workload.recording.substitutes import with_substitutes
+from polyarch.own_systems.journeys.recording.substitutes import with_substitutes
+from polyarch.own_systems.products.catalogue.mongodb.feed import MongoDb
+from polyarch.own_systems.products.feeds.sql import Sql, Table
+from polyarch.own_systems.sandbox.versions.migration import Task
 from polyarch.report.own_system.moves import upgrade_sentence
 
 ADD, SHOW, EDIT = 'POST /mill {"city": "Leeds"}', "GET /mill", 'PUT /mill {"city": "Hull"}'

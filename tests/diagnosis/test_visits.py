@@ -9,11 +9,11 @@ import pytest
 
 from polyarch.api.examining import files_of_a_draft
 from polyarch.core import Random, Response
-from polyarch.own_systems.workload.job import Requests
-from polyarch.own_systems.workload.read_back import ReadBacks
-from polyarch.own_systems.workload.sending.sessions import Session
-from polyarch.own_systems.workload.statuses import Statuses
-from polyarch.own_systems.workload.visits import Manner, scripts_of
+from polyarch.own_systems.requests.job import Requests
+from polyarch.own_systems.requests.read_back import ReadBacks
+from polyarch.own_systems.requests.sending.sessions import Session
+from polyarch.own_systems.requests.statuses import Statuses
+from polyarch.own_systems.requests.visits import Manner, scripts_of
 
 
 def job(folder, settings):

@@ -21,8 +21,8 @@ from polyarch.diagnosis.oracle.usual.caches import Use, caches_in
 from polyarch.diagnosis.oracle.usual.requests import Usual
 from polyarch.diagnosis.oracle.usual.row_index import RowIndex
 from polyarch.diagnosis.oracle.usual.timers import timers_in
-from polyarch.own_systems.feeds.feed import FAILED, LIFETIME, RESULT, Change
-from polyarch.own_systems.workload.recording.exchanges import Exchange
+from polyarch.own_systems.instruments.feeds.feed import FAILED, LIFETIME, RESULT, Change
+from polyarch.own_systems.journeys.recording.exchanges import Exchange
 
 IMPORTS = runpy.run_path(str(Path(__file__).parents[2] / "benchmarks/many_rows.py"))
 

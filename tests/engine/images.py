@@ -19,9 +19,9 @@ import tarfile
 from importlib import metadata
 from pathlib import Path
 
-from polyarch.own_systems.sandbox.engine.connection import connect, find_engine
-from polyarch.own_systems.sandbox.engine.libraries import is_compiled, libraries_of
-from polyarch.own_systems.sandbox.engine.own_image import OF_THE_HUB
+from polyarch.own_systems.readers.engine import connect, find_engine
+from polyarch.own_systems.sandbox.containers.libraries import is_compiled, libraries_of
+from polyarch.own_systems.sandbox.containers.own_image import OF_THE_HUB
 from polyarch.runtimes.component import find_program
 
 POSTGRESQL = Path(

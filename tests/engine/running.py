@@ -13,7 +13,7 @@ from pathlib import Path
 import uvloop
 
 from polyarch.own_systems.readers.detect import described
-from polyarch.own_systems.sandbox.engine.connection import compose_program, connect, find_engine
+from polyarch.own_systems.readers.engine import compose_program, connect, find_engine
 from polyarch.own_systems.system import OwnSystem, laboratory
 from polyarch.runtimes.supervise.guardian import Janitor
 

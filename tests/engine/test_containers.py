@@ -10,7 +10,7 @@ import urllib.request
 import pytest
 from running import MOUNTED, PROBE, ROOT, Running, compose, on_the_engine, polyarch, project, started
 
-from polyarch.own_systems.sandbox.engine.connection import connect, find_engine
+from polyarch.own_systems.readers.engine import connect, find_engine
 from polyarch.runtimes.links.rules import Rule
 
 pytestmark = [pytest.mark.docker, pytest.mark.usefixtures("nothing_is_left")]

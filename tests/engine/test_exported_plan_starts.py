@@ -12,7 +12,7 @@ from running import compose_program
 from test_standby_in_a_container import APP
 
 import polyarch as pa
-from polyarch.own_systems.sandbox.engine.connection import connect, find_engine
+from polyarch.own_systems.readers.engine import connect, find_engine
 
 pytestmark = [pytest.mark.docker, pytest.mark.usefixtures("nothing_is_left")]
 

@@ -9,7 +9,7 @@ import pytest
 from images import make_for_exports
 from running import compose, polyarch
 
-from polyarch.own_systems.sandbox.engine.connection import connect, find_engine
+from polyarch.own_systems.readers.engine import connect, find_engine
 
 pytestmark = [pytest.mark.docker, pytest.mark.usefixtures("nothing_is_left")]
 

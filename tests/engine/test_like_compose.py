@@ -10,7 +10,7 @@ import subprocess
 import pytest
 
 from polyarch.own_systems.readers.detect import read
-from polyarch.own_systems.sandbox.engine.connection import compose_program
+from polyarch.own_systems.readers.engine import compose_program
 
 pytestmark = pytest.mark.docker
 

@@ -3,7 +3,7 @@
 import pytest
 import redis
 
-from polyarch.own_systems.sandbox.engine.connection import connect, find_engine
+from polyarch.own_systems.readers.engine import connect, find_engine
 from rewinding import POSTGRESQL, WEB, check_files, running
 
 pytestmark = [pytest.mark.docker, pytest.mark.usefixtures("nothing_is_left")]

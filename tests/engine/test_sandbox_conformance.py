@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from running import MOUNTED, Running, project
 
-from polyarch.own_systems.sandbox.engine import hub_client
+from polyarch.own_systems.sandbox.containers import hub_client
 from polyarch.runtimes.links.rules import Rule
 from rewinding import require
 
@@ -22,7 +22,7 @@ SANDBOXES = [
     pytest.param("engine in another kernel", marks=pytest.mark.docker),
 ]
 WITHOUT_NFT_SOCKET = """
-from polyarch.own_systems.sandbox.engine import firewall
+from polyarch.own_systems.sandbox.containers import firewall
 firewall._LISTENS = firewall._expression("absent")
 """
 

@@ -14,8 +14,8 @@ from notes import (
     check_rewinding_the_ledger,
     project,
 )
-from polyarch.own_systems.sandbox.engine import written
-from polyarch.own_systems.sandbox.engine.connection import connect, find_engine
+from polyarch.own_systems.readers.engine import connect, find_engine
+from polyarch.own_systems.sandbox.containers import written
 from rewinding import WEB, require, running
 
 pytestmark = [pytest.mark.docker, pytest.mark.usefixtures("nothing_is_left")]

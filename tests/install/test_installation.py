@@ -100,7 +100,9 @@ def test_the_wheel_has_the_examples_the_answers_and_the_tracer(site, wheel):
     if (sys.platform, platform.machine()) == ("linux", "x86_64"):
         (tracer,) = site.folder.glob("venv/lib/*/site-packages/polyarch/checking/foreign/tracer/tracer-*.bin")
         assert os.access(tracer, os.X_OK)
-        assert [*site.folder.glob("venv/lib/*/site-packages/polyarch/own_systems/clock/clock-*.bin")]
+        assert [
+            *site.folder.glob("venv/lib/*/site-packages/polyarch/own_systems/instruments/clock/clock-*.bin")
+        ]
 
 
 def test_uv_installs_the_wheel_as_a_tool_without_a_compiler(site, wheel, tmp_path):

@@ -10,7 +10,7 @@ import polyarch as pa
 from polyarch.core.text_files import text_lines
 from polyarch.jobs.pages import PagesJob
 from polyarch.jobs.workload import web_log
-from polyarch.own_systems.workload.formats import har_and_logs
+from polyarch.own_systems.requests.formats import har_and_logs
 
 TABLE = "second,method,path,status,bytes\n1,GET,/é,200,1839\n2,GET,/gone,404,9\n3.5,GET,/é,304,\n"
 READ = [(0.0, "/%C3%A9", 1839), (2.5, "/%C3%A9", 0)]

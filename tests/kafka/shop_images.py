@@ -5,7 +5,7 @@ import shutil
 import sys
 from pathlib import Path
 
-from polyarch.own_systems.sandbox.engine.connection import connect, find_engine
+from polyarch.own_systems.readers.engine import connect, find_engine
 
 sys.path.append(str(Path(__file__).parents[1] / "engine"))
 from images import command, image, make_all

@@ -18,14 +18,14 @@ from pathlib import Path
 import pytest
 
 from polyarch.core import Request
-from polyarch.own_systems.feeds.history import NotRewound
-from polyarch.own_systems.feeds.kafka import Kafka
-from polyarch.own_systems.kafka.broker import Broker
+from polyarch.own_systems.instruments.feeds.history import NotRewound
+from polyarch.own_systems.instruments.operations import connections_of
+from polyarch.own_systems.journeys.recording.ports import Port, Ports
+from polyarch.own_systems.journeys.recording.relay import Relay
+from polyarch.own_systems.products.catalogue.kafka.broker import Broker
+from polyarch.own_systems.products.catalogue.kafka.feed import Kafka
 from polyarch.own_systems.readers.detect import read
-from polyarch.own_systems.sandbox.operations import connections_of
-from polyarch.own_systems.workload.messages.known import send_message
-from polyarch.own_systems.workload.recording.ports import Port, Ports
-from polyarch.own_systems.workload.recording.relay import Relay
+from polyarch.own_systems.requests.messages.known import send_message
 from polyarch.runtimes.links.protocols import kafka
 from polyarch.runtimes.links.sides import Wire
 from polyarch.runtimes.links.wires import Wires

@@ -6,8 +6,8 @@ import asyncio
 import sys
 from pathlib import Path
 
-from polyarch.own_systems.description import Description, Service
-from polyarch.own_systems.sandbox.client import Lab
+from polyarch.own_systems.description.model import Description, Service
+from polyarch.own_systems.sandbox.local.client import Lab
 from polyarch.runtimes.supervise.guardian import Janitor
 
 

@@ -9,7 +9,7 @@ import pytest
 from labs import Here
 
 from polyarch.core.listing import compact
-from polyarch.own_systems.description import Description, Service
+from polyarch.own_systems.description.model import Description, Service
 from polyarch.own_systems.readers.detect import read
 
 PROGRAMS = (

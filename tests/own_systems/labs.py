@@ -10,8 +10,8 @@ from typing import Any, TypeVar
 
 import uvloop
 
-from polyarch.own_systems.description import Description, Service
-from polyarch.own_systems.sandbox.client import Lab
+from polyarch.own_systems.description.model import Description, Service
+from polyarch.own_systems.sandbox.local.client import Lab
 from polyarch.runtimes.supervise.guardian import Janitor
 
 T = TypeVar("T")

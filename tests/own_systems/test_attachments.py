@@ -2,15 +2,15 @@
 
 import pytest
 
-from polyarch.own_systems.attachments import pooler
-from polyarch.own_systems.attachments.database import Unavailable
-from polyarch.own_systems.attachments.pooler import about_prepared_statements, configuration
-from polyarch.own_systems.attachments.postgresql_wire import Message, query
-from polyarch.own_systems.attachments.preparation import ready_for_a_standby
-from polyarch.own_systems.attachments.session_state import SessionState
-from polyarch.own_systems.attachments.splitter import begins_a_statement, session_changes
-from polyarch.own_systems.attachments.standbys.mysql import in_dialect, settings_to_copy
-from polyarch.own_systems.description import Description, Service
+from polyarch.own_systems.description.model import Description, Service
+from polyarch.own_systems.products.attachments.database import Unavailable
+from polyarch.own_systems.products.attachments.preparation import ready_for_a_standby
+from polyarch.own_systems.products.attachments.splitter import begins_a_statement, session_changes
+from polyarch.own_systems.products.catalogue.mysql.standby import in_dialect, settings_to_copy
+from polyarch.own_systems.products.catalogue.postgresql import pooler
+from polyarch.own_systems.products.catalogue.postgresql.pooler import about_prepared_statements, configuration
+from polyarch.own_systems.products.catalogue.postgresql.session_state import SessionState
+from polyarch.own_systems.products.catalogue.postgresql.wire import Message, query
 
 
 def prepared(folder, value, setting="REPLICA"):

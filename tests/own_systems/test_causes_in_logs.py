@@ -2,7 +2,7 @@
 
 import pytest
 
-from polyarch.own_systems.logs import cause_in
+from polyarch.own_systems.description.logs import cause_in
 
 FIELDS = "    error: [Function: idle],\n    _connectionError: false,\n    port: 5432,\n" * 100
 

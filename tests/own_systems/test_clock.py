@@ -12,9 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from polyarch.own_systems.clock.build import library
-from polyarch.own_systems.clock.dials import Sleeper
-from polyarch.own_systems.clock.itinerary import (
+from polyarch.own_systems.instruments.clock.build import library
+from polyarch.own_systems.instruments.clock.dials import Sleeper
+from polyarch.own_systems.instruments.clock.itinerary import (
     DAY,
     DAY_AND_NIGHT,
     HOUR,
@@ -23,9 +23,9 @@ from polyarch.own_systems.clock.itinerary import (
     itinerary_for,
     next_tick,
 )
-from polyarch.own_systems.clock.keeper import Keeper
-from polyarch.own_systems.clock.programs import unmoved
-from polyarch.own_systems.clock.services import FOLDER, clock_variables
+from polyarch.own_systems.instruments.clock.keeper import Keeper
+from polyarch.own_systems.instruments.clock.programs import unmoved
+from polyarch.own_systems.instruments.clock.services import FOLDER, clock_variables
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the clock needs Linux")
 

@@ -5,8 +5,8 @@ import sqlite3
 
 import pytest
 
-from polyarch.own_systems.feeds.feed import Change, net
-from polyarch.own_systems.feeds.files import Files, Folder
+from polyarch.own_systems.instruments.feeds.feed import Change, net
+from polyarch.own_systems.instruments.feeds.files import Files, Folder
 
 
 @pytest.fixture

@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 from polyarch.core import Random
-from polyarch.own_systems.workload.formats.sources import requests
+from polyarch.own_systems.requests.formats.sources import requests
 
 TRIES = 2400 if os.environ.get("POLYARCH_EXPLORE") else 120
 ODD = [

@@ -10,7 +10,7 @@ import yaml
 import polyarch as pa
 from polyarch.diagnosis.findings.record import Finding
 from polyarch.diagnosis.findings.remedies.fix import remedies
-from polyarch.own_systems.sandbox.engine import connection
+from polyarch.own_systems.readers import engine as connection
 from polyarch.runtimes.base import SessionError
 
 OLD, NEW = "/var/lib/postgresql/data", "/var/lib/postgresql"

@@ -5,9 +5,9 @@ import json
 import pytest
 
 from polyarch.core.redaction import redacted_field
-from polyarch.own_systems.invariants import invariants_in
+from polyarch.own_systems.description.invariants import invariants_in
+from polyarch.own_systems.description.settings import read_settings
 from polyarch.own_systems.readers.detect import described
-from polyarch.own_systems.settings import read_settings
 
 
 @pytest.fixture

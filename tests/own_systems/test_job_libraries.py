@@ -5,10 +5,10 @@ import json
 import msgspec
 import pytest
 
-from polyarch.own_systems.amqp import names_in
-from polyarch.own_systems.feeds.feed import FAILED, RESULT, WAITING
-from polyarch.own_systems.feeds.job_libraries.library import Key
-from polyarch.own_systems.feeds.job_libraries.records import JobRecords
+from polyarch.own_systems.instruments.feeds.feed import FAILED, RESULT, WAITING
+from polyarch.own_systems.products.catalogue.rabbitmq.amqp import names_in
+from polyarch.own_systems.products.catalogue.redis.job_libraries.library import Key
+from polyarch.own_systems.products.catalogue.redis.job_libraries.records import JobRecords
 from polyarch.runtimes.links.call_names import Namer
 from polyarch.runtimes.links.protocols.names import SESSION
 

@@ -18,11 +18,11 @@ from polyarch.experiment.results import targets
 from polyarch.experiment.results.environment import environment
 from polyarch.experiment.results.run import Comparison, RunRecord, Spread, by_kind, operations_of
 from polyarch.experiment.trial.spec import Question
+from polyarch.own_systems.requests.job import Requests
+from polyarch.own_systems.requests.shapes import Shapes, shape_of
+from polyarch.own_systems.requests.statuses import Statuses
+from polyarch.own_systems.requests.user import UsualAnswers
 from polyarch.own_systems.system import OwnSystem
-from polyarch.own_systems.workload.job import Requests
-from polyarch.own_systems.workload.shapes import Shapes, shape_of
-from polyarch.own_systems.workload.statuses import Statuses
-from polyarch.own_systems.workload.user import UsualAnswers
 from polyarch.report import scale
 
 

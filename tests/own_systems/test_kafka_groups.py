@@ -2,7 +2,7 @@
 
 import pytest
 
-from polyarch.own_systems.kafka.broker import Broker, Group, string
+from polyarch.own_systems.products.catalogue.kafka.broker import Broker, Group, string
 from polyarch.runtimes.links.protocols.kafka import Fields
 
 

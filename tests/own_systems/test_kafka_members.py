@@ -6,10 +6,10 @@ from unittest import mock
 
 import pytest
 
-from polyarch.own_systems.feeds.kafka import Kafka
-from polyarch.own_systems.kafka import members
-from polyarch.own_systems.kafka.broker import Group
-from polyarch.own_systems.sandbox.operations import Connection
+from polyarch.own_systems.instruments.operations import Connection
+from polyarch.own_systems.products.catalogue.kafka import members
+from polyarch.own_systems.products.catalogue.kafka.broker import Group
+from polyarch.own_systems.products.catalogue.kafka.feed import Kafka
 
 
 @pytest.mark.parametrize(("shared", "expected"), [("", [{("shipping", "dead")}]), ("it is yours", [])])

@@ -10,11 +10,11 @@ import time
 
 import pytest
 
-from polyarch.own_systems.clock import keeper as module
-from polyarch.own_systems.clock.build import library
-from polyarch.own_systems.clock.dials import CALM, Dial
-from polyarch.own_systems.clock.keeper import Keeper
-from polyarch.own_systems.clock.services import FOLDER, clock_variables
+from polyarch.own_systems.instruments.clock import keeper as module
+from polyarch.own_systems.instruments.clock.build import library
+from polyarch.own_systems.instruments.clock.dials import CALM, Dial
+from polyarch.own_systems.instruments.clock.keeper import Keeper
+from polyarch.own_systems.instruments.clock.services import FOLDER, clock_variables
 
 
 async def is_quiet() -> bool:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from polyarch.own_systems.description import Service, Volume
+from polyarch.own_systems.description.model import Service, Volume
 from polyarch.own_systems.products.adapter import Layout
 from polyarch.own_systems.products.catalogue import postgresql
 from polyarch.own_systems.products.configuration import logins

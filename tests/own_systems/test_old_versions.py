@@ -13,11 +13,11 @@ import pytest
 import polyarch as pa
 from polyarch.api.examining import system_in
 from polyarch.own_systems.readers.detect import read
-from polyarch.own_systems.versions.covers import in_place
-from polyarch.own_systems.versions.merging import both_versions
-from polyarch.own_systems.versions.migration import Task, migration_in
-from polyarch.own_systems.versions.older import older_version
-from polyarch.own_systems.versions.sameness import doubts
+from polyarch.own_systems.sandbox.versions.covers import in_place
+from polyarch.own_systems.sandbox.versions.merging import both_versions
+from polyarch.own_systems.sandbox.versions.migration import Task, migration_in
+from polyarch.own_systems.sandbox.versions.older import older_version
+from polyarch.own_systems.sandbox.versions.sameness import doubts
 from polyarch.runtimes.links.protocols.refusals import refusal_in
 from upgrades import commit, contents, git
 
@@ -241,7 +241,7 @@ KILLED = """
 import os, signal, sys
 from pathlib import Path
 from polyarch.own_systems.readers.detect import read
-from polyarch.own_systems.versions.older import older_version
+from polyarch.own_systems.sandbox.versions.older import older_version
 
 with older_version("HEAD", read(Path(sys.argv[1])), (), str) as older:
     print(older.tree, (older.tree / "app.py").read_text(), flush=True)

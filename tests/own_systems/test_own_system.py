@@ -11,7 +11,7 @@ import pytest
 import polyarch as pa
 from polyarch.diagnosis.findings.record import Diagnosis
 from polyarch.experiment.recording.format import load_recording
-from polyarch.own_systems.description import Description, Service
+from polyarch.own_systems.description.model import Description, Service
 from polyarch.own_systems.system import front_of
 from polyarch.runtimes.base import SessionError
 

@@ -16,7 +16,7 @@ from polyarch.diagnosis.capacity.limits import loading, survey
 from polyarch.experiment.results.environment import environment
 from polyarch.experiment.results.limits import Capacity, Limit
 from polyarch.experiment.results.profile import Checked, Learned, Profile, Span, read
-from polyarch.own_systems.fingerprints import fingerprints
+from polyarch.own_systems.description.fingerprints import fingerprints
 from polyarch.own_systems.system import OwnSystem
 from polyarch.runtimes.sim.calibrated import GUESS, Costs, Machine
 

@@ -5,14 +5,14 @@ import pytest
 from planted_secrets import post
 from polyarch.core import Random
 from polyarch.core.redaction import redacted, redacted_data, redacted_log
-from polyarch.own_systems.description import Description, Service
-from polyarch.own_systems.masking import redact_logs, remember_secrets
-from polyarch.own_systems.workload.recording.exchanges import meant
-from polyarch.own_systems.workload.recording.links import Links
-from polyarch.own_systems.workload.recording.steps import Steps
-from polyarch.own_systems.workload.secrets import secrets_for, store, stored_in
-from polyarch.own_systems.workload.sending.sessions import Session
-from polyarch.own_systems.workload.visits import step_of
+from polyarch.own_systems.description.masking import redact_logs, remember_secrets
+from polyarch.own_systems.description.model import Description, Service
+from polyarch.own_systems.journeys.recording.exchanges import meant
+from polyarch.own_systems.journeys.recording.links import Links
+from polyarch.own_systems.journeys.recording.steps import Steps
+from polyarch.own_systems.requests.secrets import secrets_for, store, stored_in
+from polyarch.own_systems.requests.sending.sessions import Session
+from polyarch.own_systems.requests.visits import step_of
 
 WORDS = ["butterfly", "postgres", "example", "frog", "shop"]
 

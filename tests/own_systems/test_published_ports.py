@@ -1,6 +1,6 @@
 """Requests go to the published port, and a restart policy applies to the ends that it names."""
 
-from polyarch.own_systems.description import Service
+from polyarch.own_systems.description.model import Service
 
 
 def web(**fields):

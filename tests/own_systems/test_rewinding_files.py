@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from polyarch.own_systems.feeds.files import Files, Folder
-from polyarch.own_systems.feeds.history import BLOCKED
+from polyarch.own_systems.instruments.feeds.files import Files, Folder
+from polyarch.own_systems.instruments.feeds.history import BLOCKED
 from rewinding import WEB, check_files, running
 
 
@@ -172,7 +172,7 @@ def test_a_large_folder_is_not_walked_while_only_files_change(volume, monkeypatc
     Path("a").rename("c")
     assert volume.mark() == volume.mark()
     with monkeypatch.context() as patch:
-        patch.delattr("polyarch.own_systems.feeds.listing.stamps_in")
+        patch.delattr("polyarch.own_systems.instruments.feeds.listing.stamps_in")
         Path("1").rename("c/b/1")
         Path("2").write_text("x")
         assert [one[1] for one in volume.look()["changes"]] == ["/data/1", "/data/2", "/data/c/b/1"]

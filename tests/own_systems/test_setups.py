@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from polyarch.own_systems.description import Description, Service, Volume
-from polyarch.own_systems.setups import change, kept_for, with_replicas
+from polyarch.own_systems.description.model import Description, Service, Volume
+from polyarch.own_systems.readers.setups import change, kept_for, with_replicas
 
 
 def described(*services: Service) -> Description:

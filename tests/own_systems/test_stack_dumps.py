@@ -3,8 +3,8 @@
 import os
 
 from polyarch.diagnosis.findings.lines import Sources
-from polyarch.own_systems.description import Service
-from polyarch.own_systems.stacks.dumps import goroutines_in, runtime_of, threads_in
+from polyarch.own_systems.description.model import Service
+from polyarch.own_systems.instruments.stacks.dumps import goroutines_in, runtime_of, threads_in
 
 SERVICE = Service(name="web", command=("web",), folder="/")
 THREADS = """\

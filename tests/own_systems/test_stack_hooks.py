@@ -17,9 +17,9 @@ import pytest
 from polyarch.diagnosis.findings.lines import Sources, has_shifted, telling
 from polyarch.diagnosis.findings.record import Location
 from polyarch.diagnosis.oracle.aims import Call
-from polyarch.own_systems.description import Description, Service
-from polyarch.own_systems.stacks.asking import ASK, Frame, Stack, ask_in, stacks_in
-from polyarch.own_systems.stacks.hooks import FOLDER, has_hooks, hook_files, hook_variables
+from polyarch.own_systems.description.model import Description, Service
+from polyarch.own_systems.instruments.stacks.asking import ASK, Frame, Stack, ask_in, stacks_in
+from polyarch.own_systems.instruments.stacks.hooks import FOLDER, has_hooks, hook_files, hook_variables
 
 WEB = Service(name="web", command=("web",), folder="/")
 PROGRAMS = {

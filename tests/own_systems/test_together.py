@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from polyarch.own_systems import monolith_main as together
+from polyarch.own_systems.readers import monolith_main as together
 from polyarch.runtimes.supervise.ports import free_port
 
 SERVER = """

@@ -11,11 +11,11 @@ from polyarch.diagnosis.findings.request_names import is_called, is_listed
 from polyarch.diagnosis.lab.journeys.shown import _without_ids
 from polyarch.diagnosis.oracle.checkers.wording import ignore_entry, name_of
 from polyarch.diagnosis.oracle.usual.facts import Kind, Place
-from polyarch.own_systems.description import Description, Service
-from polyarch.own_systems.fingerprints import fingerprints
-from polyarch.own_systems.masking import redact_logs
-from polyarch.own_systems.workload.shapes import shape_of
-from polyarch.own_systems.workload.statuses import words_of
+from polyarch.own_systems.description.fingerprints import fingerprints
+from polyarch.own_systems.description.masking import redact_logs
+from polyarch.own_systems.description.model import Description, Service
+from polyarch.own_systems.requests.shapes import shape_of
+from polyarch.own_systems.requests.statuses import words_of
 from polyarch.runtimes.links.protocols.names import without_values
 
 WEAK = ["sunflower", "admin", "test", "password", "race", "pw", "frog", "4821"]

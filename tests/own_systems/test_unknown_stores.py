@@ -5,11 +5,11 @@ import time
 
 import pytest
 
-from polyarch.own_systems.description import Description
-from polyarch.own_systems.feeds.files import Files
-from polyarch.own_systems.feeds.folders import Folder
-from polyarch.own_systems.sandbox.engine.project import _service
-from polyarch.own_systems.spares import programs_in
+from polyarch.own_systems.description.model import Description
+from polyarch.own_systems.instruments.feeds.files import Files
+from polyarch.own_systems.instruments.feeds.folders import Folder
+from polyarch.own_systems.readers.containers import _service
+from polyarch.own_systems.sandbox.spares import programs_in
 
 
 def volume(target):

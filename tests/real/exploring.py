@@ -14,7 +14,7 @@ from checkouts import check_out
 from users import SEEDED
 from yardstick import TITLES, polyarch, record_in, write_figures
 
-from polyarch.own_systems.exploring.addresses import are_alike, route_of
+from polyarch.own_systems.journeys.exploring.addresses import are_alike, route_of
 
 BY_HAND = {"ihatemoney": 7, "helpdesk": 6, "gitea": 9, "wagtail": 9, "oscar": 11, "wordpress": 13, "kinto": 7}
 """The kinds of write in ``users.py``.  It has at most so many routes."""

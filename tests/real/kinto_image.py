@@ -11,7 +11,7 @@ from pathlib import Path
 
 from packaging.requirements import Requirement
 
-from polyarch.own_systems.sandbox.engine.connection import connect, find_engine
+from polyarch.own_systems.readers.engine import connect, find_engine
 
 sys.path.append(str(Path(__file__).parents[1] / "engine"))
 from images import image, make_all

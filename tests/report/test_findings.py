@@ -28,8 +28,8 @@ from polyarch.diagnosis.lab.runner.plans import Sent
 from polyarch.diagnosis.oracle.call_records import Gap
 from polyarch.diagnosis.oracle.call_records import Tested as Counted
 from polyarch.diagnosis.oracle.usual.facts import facts_of
-from polyarch.own_systems.exploring.submitting import refusal
-from polyarch.own_systems.feeds.feed import Change
+from polyarch.own_systems.instruments.feeds.feed import Change
+from polyarch.own_systems.journeys.exploring.submitting import refusal
 from polyarch.report.own_system.closing import closing
 from polyarch.report.own_system.findings import also_seen, by_cause
 from polyarch.report.own_system.for_ci import junit_xml

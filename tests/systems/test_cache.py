@@ -7,8 +7,8 @@ import sys
 import pytest
 
 from polyarch.own_systems.readers.detect import read
-from polyarch.own_systems.sandbox.client import Lab
-from polyarch.own_systems.setups import change
+from polyarch.own_systems.readers.setups import change
+from polyarch.own_systems.sandbox.local.client import Lab
 from polyarch.runtimes.supervise.guardian import Janitor
 
 pytestmark = pytest.mark.systems

@@ -13,7 +13,7 @@ import pytest
 
 import polyarch as pa
 from polyarch.diagnosis.findings.record import Diagnosis, Part
-from polyarch.own_systems.sandbox.engine.connection import compose_program
+from polyarch.own_systems.readers.engine import compose_program
 
 MARKER = "k3Vq9Lp2Xw7Zt5RbYb6Nc2Md"
 COMPOSE = """

@@ -14,7 +14,7 @@ from polyarch.checking.stores.cluster import running
 from polyarch.checking.stores.subject import subject_of
 from polyarch.diagnosis.oracle.checkers.wording import told
 from polyarch.diagnosis.oracle.usual.facts import facts_of
-from polyarch.own_systems.feeds.known import FEEDS
+from polyarch.own_systems.products.feeds.known import FEEDS
 from polyarch.own_systems.products.known import STORES
 
 pytestmark = [pytest.mark.systems, pytest.mark.slow, pytest.mark.usefixtures("namespaces")]
@@ -90,7 +90,7 @@ def test_a_feed_sees_updates_in_small_and_large_tables(
 ):
     if not (shutil.which(program) or shutil.which(program, path="/usr/sbin")):
         pytest.skip(f"{program} is not installed")
-    monkeypatch.setattr("polyarch.own_systems.feeds.sql.LARGE", 2)
+    monkeypatch.setattr("polyarch.own_systems.products.feeds.sql.LARGE", 2)
     file = project / "compose.yaml"
     file.write_text(f"services:\n  db: {{image: {image}, environment: {{{variables}}}}}\n")
     subject = subject_of(file)

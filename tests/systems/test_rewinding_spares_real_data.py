@@ -5,7 +5,7 @@ import subprocess
 import pytest
 import redis
 
-from polyarch.own_systems.sandbox.operations import FORWARDED
+from polyarch.own_systems.instruments.operations import FORWARDED
 from polyarch.runtimes.supervise.ports import free_port
 from rewinding import MARIADB, POSTGRESQL, require, running
 

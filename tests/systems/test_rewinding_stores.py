@@ -9,8 +9,8 @@ import pymongo
 import pytest
 import redis
 
-from polyarch.own_systems.feeds.feed import LIFETIME
-from polyarch.own_systems.feeds.history import BLOCKED
+from polyarch.own_systems.instruments.feeds.feed import LIFETIME
+from polyarch.own_systems.instruments.feeds.history import BLOCKED
 from rewinding import MARIADB, POSTGRESQL, require, running
 
 pytestmark = [pytest.mark.systems, pytest.mark.slow, pytest.mark.usefixtures("namespaces")]
@@ -20,7 +20,7 @@ pytestmark = [pytest.mark.systems, pytest.mark.slow, pytest.mark.usefixtures("na
 def mode(request, monkeypatch):
     """To save a start of each server, one mode uses snapshots and the other triggers."""
     if request.param == "ports":
-        monkeypatch.setattr("polyarch.own_systems.feeds.sql.LARGE", 0)
+        monkeypatch.setattr("polyarch.own_systems.products.feeds.sql.LARGE", 0)
     return request.param
 
 

@@ -11,7 +11,7 @@ import polyarch as pa
 from polyarch.diagnosis.checks.writes.kinds import faults
 from polyarch.diagnosis.engine.copies import Share
 from polyarch.diagnosis.lab.runner.changes import Unreadable
-from polyarch.own_systems.stand_ins.records import OutsideHost
+from polyarch.own_systems.description.outside import OutsideHost
 
 pytestmark = [pytest.mark.systems, pytest.mark.usefixtures("namespaces")]
 

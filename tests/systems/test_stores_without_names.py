@@ -14,8 +14,8 @@ from notes import (
     check_rewinding_the_ledger,
     project,
 )
-from polyarch.own_systems import recognition
 from polyarch.own_systems.products.greetings import answered
+from polyarch.own_systems.sandbox import recognition
 from rewinding import MARIADB, POSTGRESQL, WEB, require, running
 
 pytestmark = [pytest.mark.systems, pytest.mark.usefixtures("without_lines")]

@@ -175,8 +175,8 @@ def compare(
         gaps: dict[str, str] | None = None
         system = ""
         if isinstance(job, str | Path) and is_system(str(job)):
+            from polyarch.own_systems.requests.job import Requests
             from polyarch.own_systems.system import setups_of
-            from polyarch.own_systems.workload.job import Requests
 
             if vary is not None:
                 architectures = architectures or str(job)

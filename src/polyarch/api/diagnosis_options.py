@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Literal
 from polyarch.experiment.errors import BadUse
 
 if TYPE_CHECKING:
-    from polyarch.own_systems.versions.older import Older
+    from polyarch.own_systems.sandbox.versions.older import Older
 
 
 @dataclasses.dataclass(frozen=True, kw_only=True)

@@ -30,16 +30,16 @@ from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.checks import one_line
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.trial.trial import Trial
-from polyarch.own_systems.settings import FILE, read_settings
-from polyarch.own_systems.stand_ins.records import about_the_seal, is_about_the_seal
+from polyarch.own_systems.description.outside import about_the_seal, is_about_the_seal
+from polyarch.own_systems.description.settings import FILE, read_settings
+from polyarch.own_systems.journeys.recording.journey import WrittenJourney
+from polyarch.own_systems.journeys.recording.links import unused
+from polyarch.own_systems.journeys.recording.steps import Steps
+from polyarch.own_systems.journeys.recording.text import dumped, merged, visits_in
+from polyarch.own_systems.requests.job import Requests
+from polyarch.own_systems.requests.secrets import SECRET, SECRETS, made_up_value, store
+from polyarch.own_systems.requests.visits import exchanges_in
 from polyarch.own_systems.system import OwnSystem
-from polyarch.own_systems.workload.job import Requests
-from polyarch.own_systems.workload.recording.journey import WrittenJourney
-from polyarch.own_systems.workload.recording.links import unused
-from polyarch.own_systems.workload.recording.steps import Steps
-from polyarch.own_systems.workload.recording.text import dumped, merged, visits_in
-from polyarch.own_systems.workload.secrets import SECRET, SECRETS, made_up_value, store
-from polyarch.own_systems.workload.visits import exchanges_in
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.supervise.scratch import scratch_folder
 

@@ -38,10 +38,10 @@ from polyarch.experiment.results.files import refuse_foreign, write_file
 from polyarch.experiment.results.targets import Target
 from polyarch.experiment.settings.paths import check_file
 from polyarch.experiment.trial.spec import Question
-from polyarch.own_systems.invariants import ignored_in, invariants_in, once_in
-from polyarch.own_systems.settings import FILE
+from polyarch.own_systems.description.invariants import ignored_in, invariants_in, once_in
+from polyarch.own_systems.description.settings import FILE
+from polyarch.own_systems.requests.job import Requests
 from polyarch.own_systems.system import OwnSystem
-from polyarch.own_systems.workload.job import Requests
 from polyarch.report.own_system.for_ci import junit_xml, markdown
 from polyarch.report.own_system.sarif import sarif_json
 from polyarch.runtimes.base import SessionError

@@ -18,14 +18,14 @@ from polyarch.diagnosis.lab.journeys.watching import Watcher
 from polyarch.diagnosis.lab.load.first_aid import MIGRATE, error_since, logs_of
 from polyarch.experiment.settings.checks import one_line
 from polyarch.experiment.trial.spec import Question
-from polyarch.own_systems.exploring.explorer import Exploration, logins_in
-from polyarch.own_systems.exploring.values import is_invented
+from polyarch.own_systems.journeys.exploring.explorer import Exploration, logins_in
+from polyarch.own_systems.journeys.exploring.values import is_invented
+from polyarch.own_systems.journeys.recording.exchanges import Exchange
+from polyarch.own_systems.journeys.recording.journey import WrittenJourney
+from polyarch.own_systems.requests.job import Requests
+from polyarch.own_systems.requests.secrets import private_folder
+from polyarch.own_systems.requests.visits import SETUP, Script
 from polyarch.own_systems.system import OwnSystem
-from polyarch.own_systems.workload.job import Requests
-from polyarch.own_systems.workload.recording.exchanges import Exchange
-from polyarch.own_systems.workload.recording.journey import WrittenJourney
-from polyarch.own_systems.workload.secrets import private_folder
-from polyarch.own_systems.workload.visits import SETUP, Script
 from polyarch.runtimes.hints import say
 
 _EXPLORED = "explored.yaml"

@@ -22,8 +22,8 @@ from polyarch.experiment.settings.checks import one_line
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.trial.trial import run as _run
 from polyarch.own_systems.readers.detect import described, is_compose_file, is_system
+from polyarch.own_systems.requests.job import Requests
 from polyarch.own_systems.system import OwnSystem, settled
-from polyarch.own_systems.workload.job import Requests
 from polyarch.report.deploy.plan import Exported, Plan, export_choice, is_a_choice, sandbox_of
 
 

@@ -12,12 +12,12 @@ from typing import Any, TypeVar
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.checks import one_line
+from polyarch.own_systems.description.settings import FILE, read_settings
+from polyarch.own_systems.instruments.interface import require_local_sandbox
+from polyarch.own_systems.readers.containers import local_programs
 from polyarch.own_systems.readers.detect import described, is_compose_file, is_system
-from polyarch.own_systems.sandbox.engine.connection import NotStarted, find_engine
-from polyarch.own_systems.sandbox.engine.project import local_programs
-from polyarch.own_systems.sandbox.interface import require_local_sandbox
-from polyarch.own_systems.settings import FILE, read_settings
-from polyarch.own_systems.setups import LOCAL_ONLY
+from polyarch.own_systems.readers.engine import NotStarted, find_engine
+from polyarch.own_systems.readers.setups import LOCAL_ONLY
 from polyarch.own_systems.system import OwnSystem, settled
 from polyarch.runtimes.hints import say
 

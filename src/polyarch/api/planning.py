@@ -49,13 +49,13 @@ from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.checks import one_line
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.trial.spec import Question
-from polyarch.own_systems.description import Description
+from polyarch.own_systems.description.model import Description
 from polyarch.own_systems.readers.detect import is_compose_file
 from polyarch.own_systems.readers.production import is_for_development
+from polyarch.own_systems.requests.formats.har_and_logs import arrivals
+from polyarch.own_systems.requests.job import Requests
+from polyarch.own_systems.requests.secrets import private_folder
 from polyarch.own_systems.system import OwnSystem
-from polyarch.own_systems.workload.formats.har_and_logs import arrivals
-from polyarch.own_systems.workload.job import Requests
-from polyarch.own_systems.workload.secrets import private_folder
 from polyarch.report.choice.demands import demands_of
 from polyarch.report.choice.obstacles import Effort, with_obstacles
 from polyarch.report.figures import counted, percent, several

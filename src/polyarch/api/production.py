@@ -10,8 +10,8 @@ from polyarch.experiment.results.outputs import INTERNAL
 from polyarch.own_systems.readers.compose_merge import overrides_of
 from polyarch.own_systems.readers.detect import is_compose_file
 from polyarch.own_systems.readers.production import production_override
+from polyarch.own_systems.requests.secrets import private_folder
 from polyarch.own_systems.system import settled
-from polyarch.own_systems.workload.secrets import private_folder
 from polyarch.report.figures import several
 
 

@@ -34,11 +34,11 @@ from polyarch.experiment.results.targets import Judged
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.checks import one_line
 from polyarch.experiment.settings.options import Conditions
-from polyarch.own_systems.invariants import ignored_in
+from polyarch.own_systems.description.invariants import ignored_in
 from polyarch.own_systems.readers.detect import is_system
+from polyarch.own_systems.requests.job import Requests
+from polyarch.own_systems.requests.secrets import SECRETS, secrets_for
 from polyarch.own_systems.system import OwnSystem
-from polyarch.own_systems.workload.job import Requests
-from polyarch.own_systems.workload.secrets import SECRETS, secrets_for
 from polyarch.runtimes.hints import say
 
 _CONDITIONS = {"on": str, "seed": int, "rate": float, "latency": str, "place": str}

@@ -24,9 +24,9 @@ from polyarch.experiment.results import outputs
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.stored import FINDING, cached_finding
 from polyarch.experiment.trial.spec import Question
+from polyarch.own_systems.requests.messages.known import PROTOCOLS
+from polyarch.own_systems.requests.secrets import private_folder
 from polyarch.own_systems.system import OwnSystem
-from polyarch.own_systems.workload.messages.known import PROTOCOLS
-from polyarch.own_systems.workload.secrets import private_folder
 
 _NEVER_SAVED = ("allow", "overrides", "resend", "since")
 """They grant or run something, so they stay in the command."""

@@ -29,20 +29,20 @@ from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results import outputs
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.trial.spec import Question
-from polyarch.own_systems.invariants import port_variable
-from polyarch.own_systems.logs import cause_in
-from polyarch.own_systems.settings import FILE
-from polyarch.own_systems.stand_ins.records import about_the_seal
+from polyarch.own_systems.description.invariants import port_variable
+from polyarch.own_systems.description.logs import cause_in
+from polyarch.own_systems.description.outside import about_the_seal
+from polyarch.own_systems.description.settings import FILE
+from polyarch.own_systems.journeys.recording.exchanges import Exchange
+from polyarch.own_systems.journeys.recording.journey import WrittenJourney
+from polyarch.own_systems.journeys.recording.ports import Port, Ports
+from polyarch.own_systems.journeys.recording.privacy import Privacy
+from polyarch.own_systems.journeys.recording.relay import MOST, Relay
+from polyarch.own_systems.journeys.recording.text import merged
+from polyarch.own_systems.requests.job import Requests
+from polyarch.own_systems.requests.secrets import SECRET, private_folder, store, stored_in
+from polyarch.own_systems.requests.sending.connections import Doors
 from polyarch.own_systems.system import OwnSystem
-from polyarch.own_systems.workload.job import Requests
-from polyarch.own_systems.workload.recording.exchanges import Exchange
-from polyarch.own_systems.workload.recording.journey import WrittenJourney
-from polyarch.own_systems.workload.recording.ports import Port, Ports
-from polyarch.own_systems.workload.recording.privacy import Privacy
-from polyarch.own_systems.workload.recording.relay import MOST, Relay
-from polyarch.own_systems.workload.recording.text import merged
-from polyarch.own_systems.workload.secrets import SECRET, private_folder, store, stored_in
-from polyarch.own_systems.workload.sending.connections import Doors
 from polyarch.runtimes.hints import say
 
 Browse = Callable[[Mapping[str, str]], Awaitable[None]]

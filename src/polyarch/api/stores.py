@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from polyarch.checking.stores.records import StoreCheck, StoreReplay
     from polyarch.diagnosis.outages.exploring import Plan, SystemCheck
     from polyarch.experiment.trial.spec import Question
-    from polyarch.own_systems.workload.job import Requests
+    from polyarch.own_systems.requests.job import Requests
 
 R = TypeVar("R", bound="StoreCheck | StoreReplay | SystemCheck")
 

@@ -12,11 +12,11 @@ from polyarch.core.printable import printable
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.settings.checks import one_line
 from polyarch.experiment.trial.spec import Question
-from polyarch.own_systems.spares import programs_in
+from polyarch.own_systems.sandbox.spares import programs_in
+from polyarch.own_systems.sandbox.versions.migration import migration_in
+from polyarch.own_systems.sandbox.versions.older import Older, older_version
+from polyarch.own_systems.sandbox.versions.sameness import doubts
 from polyarch.own_systems.system import OwnSystem
-from polyarch.own_systems.versions.migration import migration_in
-from polyarch.own_systems.versions.older import Older, older_version
-from polyarch.own_systems.versions.sameness import doubts
 from polyarch.runtimes.hints import say
 
 

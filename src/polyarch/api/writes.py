@@ -24,11 +24,11 @@ from polyarch.diagnosis.lab.runner.learning import names_a_write
 from polyarch.diagnosis.oracle.aims import AT_A_CALL
 from polyarch.diagnosis.outages.joining import joined
 from polyarch.experiment.trial.spec import Question
-from polyarch.own_systems.stand_ins.records import is_about_the_seal
+from polyarch.own_systems.description.outside import is_about_the_seal
+from polyarch.own_systems.requests.job import Requests
+from polyarch.own_systems.requests.secrets import private_folder
+from polyarch.own_systems.requests.visits import Script
 from polyarch.own_systems.system import OwnSystem
-from polyarch.own_systems.workload.job import Requests
-from polyarch.own_systems.workload.secrets import private_folder
-from polyarch.own_systems.workload.visits import Script
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.hints import say
 

@@ -11,10 +11,10 @@ from polyarch.choosing.applications.nodes.servers import Server
 from polyarch.core import Future, parameter
 from polyarch.core.placement import CLIENT
 from polyarch.jobs.workload.popularity import Popularity
-from polyarch.own_systems.workload.job import Requests
-from polyarch.own_systems.workload.templates import Template
-from polyarch.own_systems.workload.user import Answer, Asking
-from polyarch.own_systems.workload.visits import Script, Step, label
+from polyarch.own_systems.requests.job import Requests
+from polyarch.own_systems.requests.templates import Template
+from polyarch.own_systems.requests.user import Answer, Asking
+from polyarch.own_systems.requests.visits import Script, Step, label
 
 _PATIENCE = 10.0
 """The users' timeout in seconds, as in live runs."""

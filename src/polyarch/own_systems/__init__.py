@@ -1,2 +1,5 @@
-"""The user's own systems, unmodified: read from a Compose file or a Procfile, run in networks of their own,
-put under load, disturbed, and compared in other setups."""
+"""The user's own systems, unmodified: read, started in private, used and observed.
+
+``system`` makes an architecture of one.  Each room imports only those after it: ``journeys``, ``requests``,
+``sandbox``, ``readers``, ``products``, ``instruments`` and ``description``.
+"""

@@ -20,8 +20,10 @@ from polyarch.core.suggestions import suggested
 from polyarch.core.system import Component
 from polyarch.experiment.results.profile import PAUSE, Learned, Profile
 from polyarch.jobs.pay_per_use import METRICS
-from polyarch.own_systems.attachments.preparation import ready_for_a_standby
-from polyarch.own_systems.description import (
+from polyarch.own_systems.description.fingerprints import fingerprints
+from polyarch.own_systems.description.images import MAIL_CATCHERS
+from polyarch.own_systems.description.logs import log_folder
+from polyarch.own_systems.description.model import (
     UNKNOWN_STORE,
     WEB_SERVERS,
     Description,
@@ -32,28 +34,26 @@ from polyarch.own_systems.description import (
     lacks_an_application,
     members_with,
 )
-from polyarch.own_systems.fingerprints import fingerprints
-from polyarch.own_systems.kafka.members import Memberships
-from polyarch.own_systems.logs import log_folder
-from polyarch.own_systems.products import MAIL_CATCHERS
+from polyarch.own_systems.description.outside import OutsideHost, about_the_seal, attempts_in, stopped_since
+from polyarch.own_systems.instruments.messages import Started
+from polyarch.own_systems.products.attachments.preparation import ready_for_a_standby
+from polyarch.own_systems.products.catalogue.kafka.members import Memberships
 from polyarch.own_systems.products.known import STORES
+from polyarch.own_systems.readers.consent import check_kinds
 from polyarch.own_systems.readers.detect import described
-from polyarch.own_systems.recognition import recognise, with_stores
-from polyarch.own_systems.sandbox.engine.consent import check_kinds
-from polyarch.own_systems.sandbox.messages import Started
-from polyarch.own_systems.setups import Setup, change, compiling_early, kept_for, with_replicas
-from polyarch.own_systems.spares import delays_in, doubled, sharing_the_project
-from polyarch.own_systems.stand_ins.records import OutsideHost, about_the_seal, attempts_in, stopped_since
-from polyarch.own_systems.versions.merging import both_versions
-from polyarch.own_systems.workload.job import Requests
-from polyarch.own_systems.workload.user import User
+from polyarch.own_systems.readers.setups import Setup, change, compiling_early, kept_for, with_replicas
+from polyarch.own_systems.requests.job import Requests
+from polyarch.own_systems.requests.user import User
+from polyarch.own_systems.sandbox.recognition import recognise, with_stores
+from polyarch.own_systems.sandbox.spares import delays_in, doubled, sharing_the_project
+from polyarch.own_systems.sandbox.versions.merging import both_versions
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.component import Component as LiveComponent
 from polyarch.runtimes.component import ComponentError
 
 if TYPE_CHECKING:
-    from polyarch.own_systems.sandbox.engine.containers import Containers
-    from polyarch.own_systems.sandbox.interface import Sandbox
+    from polyarch.own_systems.instruments.interface import Sandbox
+    from polyarch.own_systems.sandbox.containers.containers import Containers
     from polyarch.runtimes.supervise.guardian import Janitor
 
 
@@ -319,7 +319,7 @@ def laboratory(janitor: Janitor, description: Description) -> asyncio.Task[Sandb
 
 
 async def _opened(janitor: Janitor, description: Description) -> Sandbox:
-    from polyarch.own_systems.sandbox.client import Lab
+    from polyarch.own_systems.sandbox.local.client import Lab
 
     description = msgspec.structs.replace(
         description, logs=str(log_folder(description.name, description.logs))
@@ -329,7 +329,7 @@ async def _opened(janitor: Janitor, description: Description) -> Sandbox:
         if rules := delays_in(description):
             await lab.disturb(rules)
         return lab
-    from polyarch.own_systems.sandbox.engine.containers import Containers
+    from polyarch.own_systems.sandbox.containers.containers import Containers
     from polyarch.own_systems.sandbox.sealing import require_tight_seal
 
     require_tight_seal(description, has_namespaces=True)

@@ -10,12 +10,12 @@ from msgspec.structs import replace
 from reading_club import TABLES, answer, digest, rows_of
 
 from polyarch.core import Response
-from polyarch.own_systems.exploring import trail
-from polyarch.own_systems.exploring.addresses import route_of
-from polyarch.own_systems.exploring.explorer import explore
-from polyarch.own_systems.exploring.values import Account
-from polyarch.own_systems.feeds.feed import Change
-from polyarch.own_systems.stand_ins.records import MAILBOX
+from polyarch.own_systems.description.outside import MAILBOX
+from polyarch.own_systems.instruments.feeds.feed import Change
+from polyarch.own_systems.journeys.exploring import trail
+from polyarch.own_systems.journeys.exploring.addresses import route_of
+from polyarch.own_systems.journeys.exploring.explorer import explore
+from polyarch.own_systems.journeys.exploring.values import Account
 
 
 class Club:

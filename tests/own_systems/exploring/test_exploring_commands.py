@@ -19,10 +19,10 @@ from polyarch.diagnosis.findings.baseline import weaker_than
 from polyarch.diagnosis.lab.journeys.exploring import explore_the_copy
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.trial.spec import Question
-from polyarch.own_systems.exploring.values import PASSWORD
+from polyarch.own_systems.journeys.exploring.values import PASSWORD
+from polyarch.own_systems.journeys.recording.exchanges import Exchange
+from polyarch.own_systems.requests.job import Requests
 from polyarch.own_systems.system import OwnSystem
-from polyarch.own_systems.workload.job import Requests
-from polyarch.own_systems.workload.recording.exchanges import Exchange
 from polyarch.report.own_system.reach import reach_sentences, unreached_sentences
 
 

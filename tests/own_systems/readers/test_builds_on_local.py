@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from polyarch.own_systems.description import omissions
+from polyarch.own_systems.description.model import omissions
 from polyarch.own_systems.products.catalogue import postgresql
 from polyarch.own_systems.readers.compose import read_compose
 

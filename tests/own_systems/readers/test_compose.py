@@ -8,7 +8,7 @@ import sys
 import msgspec
 import pytest
 
-from polyarch.own_systems.description import Health, Volume, front_of
+from polyarch.own_systems.description.model import Health, Volume, front_of
 from polyarch.own_systems.readers.detect import is_system_file
 
 SHOP = """

@@ -6,9 +6,9 @@ import os
 
 import pytest
 
+from polyarch.own_systems.readers.containers import read_project
 from polyarch.own_systems.readers.detect import read
-from polyarch.own_systems.sandbox.engine.connection import NotStarted
-from polyarch.own_systems.sandbox.engine.project import read_project
+from polyarch.own_systems.readers.engine import NotStarted
 
 FILE = """\
 services:

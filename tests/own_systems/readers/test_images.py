@@ -6,8 +6,8 @@ import asyncio
 
 import pytest
 
-from polyarch.own_systems.description import Volume
-from polyarch.own_systems.sandbox.obstacles import Obstacles
+from polyarch.own_systems.description.model import Volume
+from polyarch.own_systems.sandbox.local.obstacles import Obstacles
 from polyarch.runtimes.component import ComponentError
 
 

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from polyarch.own_systems.description import Description, Service, has_only_consumers
+from polyarch.own_systems.description.model import Description, Service, has_only_consumers
 from polyarch.own_systems.products.ports import client_ports
 from polyarch.own_systems.readers.detect import read
 

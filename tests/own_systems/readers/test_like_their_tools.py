@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from polyarch.own_systems.description import Volume
+from polyarch.own_systems.description.model import Volume
+from polyarch.own_systems.description.variables import variables_of
 from polyarch.own_systems.readers.dockerfile_syntax import ignored_in
-from polyarch.own_systems.readers.variables import variables_of
 
 
 @pytest.mark.parametrize(

@@ -2,7 +2,7 @@
 
 import pytest
 
-from polyarch.own_systems.readers.variables import is_plain, read_variables
+from polyarch.own_systems.description.variables import is_plain, read_variables
 
 TEXT = "# the shop\nNAME=José\n\nWORD='a b'\nPORT=80\n"
 

@@ -3,8 +3,8 @@
 import pytest
 
 from polyarch.core import System
-from polyarch.own_systems.description import front_of, is_dashboard, omissions, ports_on_localhost
-from polyarch.own_systems.spares import programs_in
+from polyarch.own_systems.description.model import front_of, is_dashboard, omissions, ports_on_localhost
+from polyarch.own_systems.sandbox.spares import programs_in
 from polyarch.own_systems.system import OwnSystem
 
 

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from polyarch.own_systems.readers.variables import interpolate, variables_of
+from polyarch.own_systems.description.variables import interpolate, variables_of
 
 VALUES = {"X": "x", "EMPTY": ""}
 

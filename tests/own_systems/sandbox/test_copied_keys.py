@@ -5,8 +5,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from polyarch.own_systems.description import Service, Volume
-from polyarch.own_systems.sandbox.engine import copies
+from polyarch.own_systems.description.model import Service, Volume
+from polyarch.own_systems.sandbox.containers import copies
 
 
 @pytest.mark.parametrize(

@@ -5,8 +5,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from polyarch.own_systems.description import Service
-from polyarch.own_systems.sandbox.engine import readiness
+from polyarch.own_systems.description.model import Service
+from polyarch.own_systems.sandbox.containers import readiness
 from polyarch.runtimes.component import ComponentError
 
 

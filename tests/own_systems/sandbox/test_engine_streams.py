@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import docker
 
-from polyarch.own_systems.sandbox.engine.streams import attach
+from polyarch.own_systems.sandbox.containers.streams import attach
 
 
 class Owner:

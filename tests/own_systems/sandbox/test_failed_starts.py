@@ -11,8 +11,8 @@ from labs import Here, ask, script, service
 from msgspec.structs import replace
 
 from polyarch.core.listing import items_of
-from polyarch.own_systems.description import Health, Volume
-from polyarch.own_systems.sandbox.client import Lab
+from polyarch.own_systems.description.model import Health, Volume
+from polyarch.own_systems.sandbox.local.client import Lab
 from polyarch.runtimes.component import ComponentError
 
 pytestmark = pytest.mark.local

@@ -14,9 +14,9 @@ from unittest.mock import Mock
 import pytest
 from labs import Here, ask, script, service
 
-from polyarch.own_systems.sandbox.fence import support
-from polyarch.own_systems.sandbox.fence.guard import KINDS, Fence
-from polyarch.own_systems.sandbox.fence.network import Address
+from polyarch.own_systems.sandbox.fenced import support
+from polyarch.own_systems.sandbox.fenced.guard import KINDS, Fence
+from polyarch.own_systems.sandbox.fenced.network import Address
 from polyarch.runtimes.component import ComponentError
 
 pytestmark = pytest.mark.local
@@ -190,8 +190,8 @@ def test_consent_to_the_network_is_none_to_the_files(here, tmp_path):
 
 def test_another_machine_is_denied_even_at_a_port_of_the_run(monkeypatch):
     """The call is made up, so nothing is sent."""
-    monkeypatch.setattr("polyarch.own_systems.sandbox.fence.network.is_tcp", lambda _: True)
-    monkeypatch.setattr("polyarch.own_systems.sandbox.fence.network.Servers.error_at", lambda *_, tcp: 0)
+    monkeypatch.setattr("polyarch.own_systems.sandbox.fenced.network.is_tcp", lambda _: True)
+    monkeypatch.setattr("polyarch.own_systems.sandbox.fenced.network.Servers.error_at", lambda *_, tcp: 0)
     fence, errors = Fence(["network"], ["."], set), []
     for host in "127.0.0.1", "192.0.2.1":
         call = Mock(arguments=(3, 1, 16))

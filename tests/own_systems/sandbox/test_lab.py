@@ -17,9 +17,9 @@ import psutil
 import pytest
 from labs import SERVER, Here, ask, script, service
 
-from polyarch.own_systems.description import Volume
-from polyarch.own_systems.sandbox.client import Lab
-from polyarch.own_systems.sandbox.processes import ALONE
+from polyarch.own_systems.description.model import Volume
+from polyarch.own_systems.sandbox.local.client import Lab
+from polyarch.own_systems.sandbox.local.processes import ALONE
 from polyarch.runtimes.component import ComponentError
 from polyarch.runtimes.links.rules import Rule
 

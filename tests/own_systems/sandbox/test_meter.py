@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from polyarch.own_systems.sandbox.metering import Meter
+from polyarch.own_systems.sandbox.local.metering import Meter
 
 
 def exchange(source: str, target: str, start: float, end: float) -> list[object]:

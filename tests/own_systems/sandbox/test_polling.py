@@ -6,7 +6,7 @@ import pytest
 from labs import Here, script, service
 from msgspec.structs import replace
 
-from polyarch.own_systems.sandbox import processes
+from polyarch.own_systems.sandbox.local import processes
 from polyarch.own_systems.sandbox.polling import Request, Routine
 from polyarch.runtimes.component import ComponentError
 

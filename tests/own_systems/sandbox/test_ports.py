@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 from labs import Here, ask, service
 
-from polyarch.own_systems.description import Service, Volume
-from polyarch.own_systems.sandbox.shared_network import rewritten
+from polyarch.own_systems.description.model import Service, Volume
+from polyarch.own_systems.sandbox.fenced.shared_network import rewritten
 from polyarch.runtimes.links.rules import Rule
 
 

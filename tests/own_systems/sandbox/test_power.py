@@ -8,7 +8,7 @@ import sys
 import pytest
 from labs import Here, ask
 
-from polyarch.own_systems.description import Service, Volume
+from polyarch.own_systems.description.model import Service, Volume
 from polyarch.own_systems.sandbox.power import extents
 
 pytestmark = pytest.mark.local

@@ -11,8 +11,8 @@ import pytest
 from labs import Here, description, script
 from msgspec.structs import replace
 
-from polyarch.own_systems.description import Volume
-from polyarch.own_systems.sandbox.client import Lab
+from polyarch.own_systems.description.model import Volume
+from polyarch.own_systems.sandbox.local.client import Lab
 from polyarch.runtimes.component import ComponentError
 
 pytestmark = pytest.mark.local

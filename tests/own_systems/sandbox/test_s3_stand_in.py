@@ -10,11 +10,11 @@ import pytest
 from botocore.config import Config
 from botocore.exceptions import ClientError
 
-from polyarch.own_systems.stand_ins.authority import Authority
-from polyarch.own_systems.stand_ins.messages import Request
-from polyarch.own_systems.stand_ins.records import OutsideHost, sentences
-from polyarch.own_systems.stand_ins.s3 import EMULATOR, ObjectStore
-from polyarch.own_systems.stand_ins.server import StandIn
+from polyarch.own_systems.description.outside import OutsideHost, sentences
+from polyarch.own_systems.instruments.stand_ins.authority import Authority
+from polyarch.own_systems.instruments.stand_ins.messages import Request
+from polyarch.own_systems.instruments.stand_ins.s3 import EMULATOR, ObjectStore
+from polyarch.own_systems.instruments.stand_ins.server import StandIn
 
 CAT = {"Bucket": "photos", "Key": "pets/a cät+%41?.png"}
 pytestmark = pytest.mark.filterwarnings("ignore:S3 key was not disposed")

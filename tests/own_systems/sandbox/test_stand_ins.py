@@ -5,9 +5,9 @@ import json
 import pytest
 from labs import ask, script
 
+from polyarch.own_systems.description.outside import sentences
+from polyarch.own_systems.description.settings import read_settings
 from polyarch.own_systems.readers.stand_ins import read_stand_ins
-from polyarch.own_systems.settings import read_settings
-from polyarch.own_systems.stand_ins.records import sentences
 from polyarch.runtimes.component import ComponentError
 
 CLIENT = """

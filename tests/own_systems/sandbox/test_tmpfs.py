@@ -5,7 +5,7 @@ import sys
 import pytest
 from labs import Here, script
 
-from polyarch.own_systems.description import Volume
+from polyarch.own_systems.description.model import Volume
 
 pytestmark = pytest.mark.local
 

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 from labs import service
 
-from polyarch.own_systems.description import Project
-from polyarch.own_systems.sandbox.engine.consent import hazards_of
+from polyarch.own_systems.description.model import Project
+from polyarch.own_systems.readers.consent import hazards_of
 from polyarch.own_systems.sandbox.plain_copies import copy_folder
 from polyarch.own_systems.system import OwnSystem
 

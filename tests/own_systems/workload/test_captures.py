@@ -6,12 +6,12 @@ import pytest
 import yaml
 
 from polyarch.core import Response
-from polyarch.own_systems.settings import read_settings
-from polyarch.own_systems.workload.recording.text import merged
-from polyarch.own_systems.workload.sending.sessions import Session
-from polyarch.own_systems.workload.statuses import Statuses
-from polyarch.own_systems.workload.templates import template
-from polyarch.own_systems.workload.visits import scripts_in, scripts_of
+from polyarch.own_systems.description.settings import read_settings
+from polyarch.own_systems.journeys.recording.text import merged
+from polyarch.own_systems.requests.sending.sessions import Session
+from polyarch.own_systems.requests.statuses import Statuses
+from polyarch.own_systems.requests.templates import template
+from polyarch.own_systems.requests.visits import scripts_in, scripts_of
 
 
 def entry(line, text="", headers=()):

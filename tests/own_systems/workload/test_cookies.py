@@ -3,8 +3,8 @@
 import pytest
 
 from polyarch.core import Response
-from polyarch.own_systems.workload.cookies import cookies_in
-from polyarch.own_systems.workload.sending.sessions import Session
+from polyarch.own_systems.requests.cookies import cookies_in
+from polyarch.own_systems.requests.sending.sessions import Session
 
 
 @pytest.mark.parametrize(

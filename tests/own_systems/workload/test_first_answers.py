@@ -12,8 +12,8 @@ from polyarch.diagnosis.outages.caveats import Caveats
 from polyarch.diagnosis.outages.runner.control import ControlRun
 from polyarch.experiment.trial.spec import Question, load_of
 from polyarch.experiment.trial.trial import Trial
+from polyarch.own_systems.requests.job import Requests
 from polyarch.own_systems.system import OwnSystem
-from polyarch.own_systems.workload.job import Requests
 
 pytestmark = [pytest.mark.local, pytest.mark.slow, pytest.mark.usefixtures("namespaces")]
 

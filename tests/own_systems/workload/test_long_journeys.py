@@ -2,8 +2,8 @@
 
 import pytest
 
-from polyarch.own_systems.settings import read_settings
-from polyarch.own_systems.workload.visits import Script, journey_in
+from polyarch.own_systems.description.settings import read_settings
+from polyarch.own_systems.requests.visits import Script, journey_in
 
 
 def test_a_journey_with_too_many_steps_is_refused(tmp_path):

@@ -4,7 +4,7 @@ import pytest
 
 from polyarch.core import Response
 from polyarch.diagnosis.lab.journeys.visible import page_of
-from polyarch.own_systems.workload.markup import tags_of
+from polyarch.own_systems.requests.markup import tags_of
 
 
 def page(body):

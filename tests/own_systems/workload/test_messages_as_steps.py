@@ -9,13 +9,13 @@ import hpack
 import pytest
 
 from polyarch.core import Request
-from polyarch.own_systems.kafka.broker import by_topic, frame_of, string
-from polyarch.own_systems.workload.formats.curl import basic
-from polyarch.own_systems.workload.messages import amqp, grpc
-from polyarch.own_systems.workload.messages.known import send_message
-from polyarch.own_systems.workload.messages.redis import only_stores
-from polyarch.own_systems.workload.recording.ports import Port, Ports
-from polyarch.own_systems.workload.recording.relay import Relay
+from polyarch.own_systems.journeys.recording.ports import Port, Ports
+from polyarch.own_systems.journeys.recording.relay import Relay
+from polyarch.own_systems.products.catalogue.kafka.broker import by_topic, frame_of, string
+from polyarch.own_systems.requests.formats.curl import basic
+from polyarch.own_systems.requests.messages import amqp, grpc
+from polyarch.own_systems.requests.messages.known import send_message
+from polyarch.own_systems.requests.messages.redis import only_stores
 from polyarch.runtimes.links.protocols.redis import commands_in
 
 pytestmark = pytest.mark.local

@@ -11,13 +11,13 @@ from polyarch.core import Request, Response
 from polyarch.core.redaction import redacted
 from polyarch.diagnosis.lab.journeys.safety import way_out
 from polyarch.diagnosis.outages.traffic import _Connection
-from polyarch.own_systems.description import Description, Project
-from polyarch.own_systems.workload.formats.sources import requests, template
-from polyarch.own_systems.workload.job import Requests
-from polyarch.own_systems.workload.sending.connections import Door
-from polyarch.own_systems.workload.shapes import Shapes, shape_of
-from polyarch.own_systems.workload.statuses import Statuses
-from polyarch.own_systems.workload.visits import label, scripts_of
+from polyarch.own_systems.description.model import Description, Project
+from polyarch.own_systems.requests.formats.sources import requests, template
+from polyarch.own_systems.requests.job import Requests
+from polyarch.own_systems.requests.sending.connections import Door
+from polyarch.own_systems.requests.shapes import Shapes, shape_of
+from polyarch.own_systems.requests.statuses import Statuses
+from polyarch.own_systems.requests.visits import label, scripts_of
 
 
 @pytest.mark.parametrize(

@@ -6,8 +6,8 @@ import pytest
 
 from polyarch.core import Random
 from polyarch.core.redaction import redacted
-from polyarch.own_systems.workload.formats.sources import requests
-from polyarch.own_systems.workload.job import Requests
+from polyarch.own_systems.requests.formats.sources import requests
+from polyarch.own_systems.requests.job import Requests
 
 
 def read(folder, collection, environment=None, name="local.json"):

@@ -16,18 +16,18 @@ from polyarch.core.known_secrets import KnownSecrets
 from polyarch.core.redaction import redacted, redacted_log, without_secrets
 from polyarch.diagnosis.lab.journeys.shown import _without_ids
 from polyarch.diagnosis.oracle.usual.costs import shape
-from polyarch.own_systems.settings import read_settings
-from polyarch.own_systems.workload.recording.exchanges import Exchange, meant
-from polyarch.own_systems.workload.recording.links import Links, route_words
-from polyarch.own_systems.workload.recording.relay import Relay
-from polyarch.own_systems.workload.recording.slots import slots_of
-from polyarch.own_systems.workload.recording.steps import Steps
-from polyarch.own_systems.workload.recording.text import dumped
-from polyarch.own_systems.workload.secrets import secrets_for, store
-from polyarch.own_systems.workload.sending.connections import Door
-from polyarch.own_systems.workload.sending.sessions import Session
-from polyarch.own_systems.workload.templates import unique_value
-from polyarch.own_systems.workload.visits import label, scripts_in
+from polyarch.own_systems.description.settings import read_settings
+from polyarch.own_systems.journeys.recording.exchanges import Exchange, meant
+from polyarch.own_systems.journeys.recording.links import Links, route_words
+from polyarch.own_systems.journeys.recording.relay import Relay
+from polyarch.own_systems.journeys.recording.slots import slots_of
+from polyarch.own_systems.journeys.recording.steps import Steps
+from polyarch.own_systems.journeys.recording.text import dumped
+from polyarch.own_systems.requests.secrets import secrets_for, store
+from polyarch.own_systems.requests.sending.connections import Door
+from polyarch.own_systems.requests.sending.sessions import Session
+from polyarch.own_systems.requests.templates import unique_value
+from polyarch.own_systems.requests.visits import label, scripts_in
 from polyarch.runtimes.links.ledger import told
 
 pytestmark = pytest.mark.varies

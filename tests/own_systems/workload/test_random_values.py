@@ -11,13 +11,13 @@ from planted_secrets import ORDINARY, PLACES, leaked, post, random_values, with_
 from polyarch.core import Random, Response, redaction
 from polyarch.core.known_secrets import KnownSecrets
 from polyarch.core.redaction import redacted, redacted_log
-from polyarch.own_systems.workload.formats.curl import basic
-from polyarch.own_systems.workload.recording.exchanges import Exchange
-from polyarch.own_systems.workload.recording.journey import WrittenJourney
-from polyarch.own_systems.workload.recording.slots import slots_of
-from polyarch.own_systems.workload.secrets import secrets_for, store
-from polyarch.own_systems.workload.sending.sessions import Session
-from polyarch.own_systems.workload.visits import step_of
+from polyarch.own_systems.journeys.recording.exchanges import Exchange
+from polyarch.own_systems.journeys.recording.journey import WrittenJourney
+from polyarch.own_systems.journeys.recording.slots import slots_of
+from polyarch.own_systems.requests.formats.curl import basic
+from polyarch.own_systems.requests.secrets import secrets_for, store
+from polyarch.own_systems.requests.sending.sessions import Session
+from polyarch.own_systems.requests.visits import step_of
 
 KEY, ID = "9f8e7d6c5b4a39281706f5e4d3c2b1a0", "3b241101-e2bb-4255-8caf-4136c566a962"
 

@@ -8,9 +8,9 @@ import aiohttp
 import pytest
 from aiohttp import web
 
-from polyarch.own_systems.workload.recording.journey import WrittenJourney
-from polyarch.own_systems.workload.recording.relay import Relay
-from polyarch.own_systems.workload.sending.connections import Door
+from polyarch.own_systems.journeys.recording.journey import WrittenJourney
+from polyarch.own_systems.journeys.recording.relay import Relay
+from polyarch.own_systems.requests.sending.connections import Door
 
 
 def test_a_cookie_that_an_image_renews_makes_no_new_person():

@@ -14,9 +14,9 @@ from hypothesis import strategies as st
 
 from polyarch.core.log_lines import logged
 from polyarch.core.randomness import Random
-from polyarch.own_systems.workload.formats.openapi import from_openapi
-from polyarch.own_systems.workload.formats.sources import requests
-from polyarch.own_systems.workload.sending.sessions import Session
+from polyarch.own_systems.requests.formats.openapi import from_openapi
+from polyarch.own_systems.requests.formats.sources import requests
+from polyarch.own_systems.requests.sending.sessions import Session
 
 SPANS = st.tuples(st.integers(-200, 200), st.integers(0, 150))
 LENGTHS = st.tuples(st.integers(0, 40), st.integers(0, 20))

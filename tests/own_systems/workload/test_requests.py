@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from polyarch.core.randomness import Random
-from polyarch.own_systems.description import Note
-from polyarch.own_systems.workload.formats.har_and_logs import arrivals
-from polyarch.own_systems.workload.formats.sources import requests, template
+from polyarch.own_systems.description.model import Note
+from polyarch.own_systems.requests.formats.har_and_logs import arrivals
+from polyarch.own_systems.requests.formats.sources import requests, template
 
 
 def made(text: str, seed: int = 1, load: str = "a") -> str:

@@ -18,8 +18,8 @@ from polyarch.diagnosis.lab.subject import Subject
 from polyarch.diagnosis.outages.runner.control import ControlRun
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
+from polyarch.own_systems.requests.job import Requests
 from polyarch.own_systems.system import OwnSystem
-from polyarch.own_systems.workload.job import Requests
 from polyarch.runtimes.base import SessionError
 
 pytestmark = [pytest.mark.local, pytest.mark.slow, pytest.mark.usefixtures("namespaces")]

@@ -12,10 +12,10 @@ import yaml
 from polyarch.diagnosis.lab.load.users import Scripted
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
-from polyarch.own_systems.settings import read_settings
+from polyarch.own_systems.description.settings import read_settings
+from polyarch.own_systems.requests.job import Requests, is_confirmed
+from polyarch.own_systems.requests.visits import scripts_in
 from polyarch.own_systems.system import OwnSystem
-from polyarch.own_systems.workload.job import Requests, is_confirmed
-from polyarch.own_systems.workload.visits import scripts_in
 
 pytestmark = [pytest.mark.local, pytest.mark.slow]
 LOGIN = "{ask: POST /login, capture: {token: 'json:token'}}"

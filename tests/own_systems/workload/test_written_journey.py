@@ -10,12 +10,12 @@ import pytest
 from polyarch.api.showing import _with_effects
 from polyarch.core import Response
 from polyarch.diagnosis.lab.journeys.playing import Played, Playing
-from polyarch.own_systems.workload.recording.exchanges import Exchange
-from polyarch.own_systems.workload.recording.journey import WrittenJourney
-from polyarch.own_systems.workload.recording.relay import Relay
-from polyarch.own_systems.workload.secrets import secrets_for, store
-from polyarch.own_systems.workload.sending.sessions import Session
-from polyarch.own_systems.workload.visits import step_of
+from polyarch.own_systems.journeys.recording.exchanges import Exchange
+from polyarch.own_systems.journeys.recording.journey import WrittenJourney
+from polyarch.own_systems.journeys.recording.relay import Relay
+from polyarch.own_systems.requests.secrets import secrets_for, store
+from polyarch.own_systems.requests.sending.sessions import Session
+from polyarch.own_systems.requests.visits import step_of
 
 
 def asked(line, text="", status=200, to="", cookies=(), **more):

@@ -14,11 +14,11 @@ from polyarch.checking.stores.promises import Settings, ask_guarantees, methods_
 from polyarch.checking.stores.records import Operation
 from polyarch.checking.stores.site import Site, open_site
 from polyarch.checking.stores.subject import Subject
-from polyarch.own_systems.description import omissions
-from polyarch.own_systems.logs import with_logs
+from polyarch.own_systems.description.logs import with_logs
+from polyarch.own_systems.description.model import omissions
+from polyarch.own_systems.instruments.messages import Started
 from polyarch.own_systems.products.adapter import FAILOVER, Layout
 from polyarch.own_systems.products.ports import ports_when_up
-from polyarch.own_systems.sandbox.messages import Started
 from polyarch.own_systems.system import as_started
 from polyarch.runtimes.component import ComponentError
 from polyarch.runtimes.supervise.guardian import Janitor

@@ -20,11 +20,11 @@ from typing import Any
 
 from polyarch.checking.stores.clients import HOST, Launched
 from polyarch.checking.stores.inside import WAY
-from polyarch.own_systems.sandbox.engine.containers import Containers
-from polyarch.own_systems.sandbox.engine.derive import SHARED
-from polyarch.own_systems.sandbox.engine.libraries import libraries_of
-from polyarch.own_systems.sandbox.engine.own_image import SITE, image_name
-from polyarch.own_systems.sandbox.engine.sweeper import LABEL
+from polyarch.own_systems.sandbox.containers.containers import Containers
+from polyarch.own_systems.sandbox.containers.derive import SHARED
+from polyarch.own_systems.sandbox.containers.libraries import libraries_of
+from polyarch.own_systems.sandbox.containers.own_image import SITE, image_name
+from polyarch.own_systems.sandbox.containers.sweeper import LABEL
 
 _INSIDE = "polyarch.checking.stores.inside"
 _MOST_FILES, _MOST_BYTES = 1000, 1 << 20
@@ -43,7 +43,7 @@ class ClientContainers:
 
     async def prepare(self, modules: Sequence[str]) -> None:
         """Obtain an image with what these modules and the user's adapter import."""
-        ours = [HOST, _INSIDE, "polyarch.own_systems.sandbox.egress", "msgspec", *modules]
+        ours = [HOST, _INSIDE, "polyarch.own_systems.instruments.egress", "msgspec", *modules]
         libraries = await asyncio.to_thread(libraries_of, ours, self.adapter)
         self.image = image_name("clients", libraries)
         await self.engine.obtain_own(self.image, libraries)

@@ -52,7 +52,7 @@ def relay(
     is the process ``own``.  ``contained``: its container already has such a network, and files of its own."""
     import asyncio  # here, because ``join`` would spend most of its time on these imports
 
-    from polyarch.own_systems.sandbox.egress import joined
+    from polyarch.own_systems.instruments.egress import joined
     from polyarch.runtimes.supervise.permissions import enter_private_network
 
     files = {"hosts": hosts, "resolv.conf": "nameserver 127.0.0.1\n"}

@@ -12,7 +12,7 @@ from typing import Any
 from polyarch.checking.stores.records import Fault, Kind, Shape
 from polyarch.checking.stores.site import Site
 from polyarch.checking.stores.subject import Subject
-from polyarch.own_systems.sandbox.messages import PowerCut
+from polyarch.own_systems.instruments.messages import PowerCut
 from polyarch.runtimes.component import ComponentError
 from polyarch.runtimes.faults import spec
 from polyarch.runtimes.faults.kinds import FAULTS, USUAL_FOR_STORES

@@ -8,7 +8,7 @@ from polyarch.checking.loop.exit_codes import exit_code
 from polyarch.core import Record, Verdict
 from polyarch.experiment.results.base import ResultRecord
 from polyarch.jobs.consistency.list_append import Anomaly
-from polyarch.own_systems.sandbox.messages import PowerCut
+from polyarch.own_systems.instruments.messages import PowerCut
 from polyarch.runtimes.faults import spec
 
 Kind = str

@@ -12,17 +12,17 @@ from typing import TYPE_CHECKING, Any, cast
 
 from polyarch.checking.stores.clients import HOST, Launched
 from polyarch.checking.stores.inside import WAY
-from polyarch.own_systems.description import Description
-from polyarch.own_systems.sandbox.interface import Sandbox, require_local_sandbox
-from polyarch.own_systems.sandbox.messages import Started
+from polyarch.own_systems.description.model import Description
+from polyarch.own_systems.instruments.interface import Sandbox, require_local_sandbox
+from polyarch.own_systems.instruments.messages import Started
 from polyarch.own_systems.system import laboratory
 from polyarch.runtimes.component import ComponentError
 from polyarch.runtimes.supervise.guardian import Janitor
 from polyarch.runtimes.supervise.permissions import permits_private_network, remedy
 
 if TYPE_CHECKING:
-    from polyarch.own_systems.sandbox.client import Lab
-    from polyarch.own_systems.sandbox.engine.containers import Containers
+    from polyarch.own_systems.sandbox.containers.containers import Containers
+    from polyarch.own_systems.sandbox.local.client import Lab
 
 
 class Site(abc.ABC):

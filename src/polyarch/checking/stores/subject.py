@@ -11,15 +11,15 @@ from typing import Any, Literal
 
 from msgspec.structs import replace
 
-from polyarch.own_systems.description import WEB_SERVERS, Description, Service, is_dashboard
-from polyarch.own_systems.products import is_side_tool
+from polyarch.own_systems.description.images import is_side_tool
+from polyarch.own_systems.description.located_yaml import Map
+from polyarch.own_systems.description.model import WEB_SERVERS, Description, Service, is_dashboard
+from polyarch.own_systems.description.settings import read_settings
 from polyarch.own_systems.products.adapter import Adapter
 from polyarch.own_systems.products.configuration import configuration_of
 from polyarch.own_systems.products.known import ADAPTERS, STORES, adapter_of
 from polyarch.own_systems.readers.compose_merge import Sources
 from polyarch.own_systems.readers.detect import described
-from polyarch.own_systems.readers.located_yaml import Map
-from polyarch.own_systems.settings import read_settings
 from polyarch.own_systems.system import OwnSystem, settled
 
 PROMISES = {

@@ -53,7 +53,7 @@ from polyarch.choosing.applications.targets import COST, target_of
 from polyarch.core import Record, regions
 from polyarch.core.limits import APPLICATION
 from polyarch.jobs.workload.durations import Distribution
-from polyarch.own_systems.readers.located_yaml import Map, Place, documents, place_of
+from polyarch.own_systems.description.located_yaml import Map, Place, documents, place_of
 
 R = TypeVar("R", bound=Record)
 

@@ -27,8 +27,8 @@ from polyarch.experiment.results.profile import Checked, Learned, Profile
 from polyarch.experiment.trial.prediction import keep_delays
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
-from polyarch.own_systems.fingerprints import fingerprints
-from polyarch.own_systems.sandbox.messages import CLIENT
+from polyarch.own_systems.description.fingerprints import fingerprints
+from polyarch.own_systems.instruments.messages import CLIENT
 from polyarch.own_systems.system import OwnSystem
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.component import ComponentError

@@ -3,7 +3,7 @@
 from polyarch.diagnosis.checks.architectures.databases import used_databases
 from polyarch.diagnosis.checks.architectures.examination import MoveExamination
 from polyarch.diagnosis.lab.instances.steps import CannotTry
-from polyarch.own_systems.attachments.database import MYSQL, POSTGRESQL, Unavailable
+from polyarch.own_systems.products.attachments.database import MYSQL, POSTGRESQL, Unavailable
 
 _QUERIES = {POSTGRESQL: "SHOW max_connections", MYSQL: "SELECT @@max_connections"}
 

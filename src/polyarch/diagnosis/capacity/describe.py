@@ -14,7 +14,7 @@ from polyarch.experiment.results import outputs
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.profile import Learned, Profile, Span
 from polyarch.experiment.settings.paths import check_file
-from polyarch.own_systems.sandbox.messages import CLIENT
+from polyarch.own_systems.instruments.messages import CLIENT
 from polyarch.runtimes.hints import say
 from polyarch.runtimes.processors import BUSY
 

@@ -36,9 +36,9 @@ from polyarch.diagnosis.lab.subject import awaited
 from polyarch.diagnosis.oracle.observation import Observation
 from polyarch.diagnosis.oracle.usual.costs import service_of
 from polyarch.experiment.trial.spec import Question
-from polyarch.own_systems.sandbox.messages import Usage
+from polyarch.own_systems.instruments.messages import Usage
+from polyarch.own_systems.journeys.recording.substitutes import with_substitutes
 from polyarch.own_systems.system import OwnSystem
-from polyarch.own_systems.workload.recording.substitutes import with_substitutes
 
 _WARMING, _MEASURING = 60.0, 20.0
 """Seconds in which rounds of each phase may begin."""

@@ -15,9 +15,9 @@ from polyarch.diagnosis.findings.record import Diagnosis, Finding, Moved
 from polyarch.diagnosis.lab.journey_lab import Source
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.trial.spec import Question
-from polyarch.own_systems.invariants import ignored_in
+from polyarch.own_systems.description.invariants import ignored_in
+from polyarch.own_systems.requests.job import Requests
 from polyarch.own_systems.system import OwnSystem
-from polyarch.own_systems.workload.job import Requests
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.component import ComponentError
 

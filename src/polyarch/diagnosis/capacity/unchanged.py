@@ -14,9 +14,9 @@ from msgspec.structs import replace
 
 from polyarch.experiment.trial.spec import Question, load_of
 from polyarch.experiment.trial.trial import Trial
+from polyarch.own_systems.requests.job import Requests
+from polyarch.own_systems.requests.user import UsualAnswers
 from polyarch.own_systems.system import OwnSystem
-from polyarch.own_systems.workload.job import Requests
-from polyarch.own_systems.workload.user import UsualAnswers
 
 _MOST_SECONDS = 5
 """At the default rate, this brings enough answers for ten kinds of request."""

@@ -16,7 +16,7 @@ from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.subject import Subject
 from polyarch.experiment.load.generator import Load
 from polyarch.experiment.trial.trial import record_of
-from polyarch.own_systems.description import is_dashboard
+from polyarch.own_systems.description.model import is_dashboard
 
 UNREACHED = "untested: no request or message reached"
 _OF_THE_SCHEMA = re.compile(

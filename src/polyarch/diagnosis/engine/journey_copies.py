@@ -20,7 +20,7 @@ from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.journeys.watching import Watcher
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.workers.pool import can_fork, cores
-from polyarch.own_systems.invariants import invariants_in
+from polyarch.own_systems.description.invariants import invariants_in
 from polyarch.own_systems.system import OwnSystem
 
 _HEAVY = 6.0

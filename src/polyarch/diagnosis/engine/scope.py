@@ -21,7 +21,7 @@ from polyarch.diagnosis.oracle.aims import (
     parse_call,
 )
 from polyarch.diagnosis.oracle.ways import USUAL
-from polyarch.own_systems.versions.older import Older
+from polyarch.own_systems.sandbox.versions.older import Older
 
 _VARIABLE, _MOST = "POLYARCH_LONGEST_TIMEOUT", 240.0
 

@@ -14,12 +14,12 @@ from pathlib import Path
 from polyarch.core.redaction import redacted
 from polyarch.diagnosis.findings.record import Location
 from polyarch.diagnosis.oracle.aims import Call
-from polyarch.own_systems.description import Service
-from polyarch.own_systems.project_files import entries_below
-from polyarch.own_systems.stacks import dumps
-from polyarch.own_systems.stacks.asking import Frame, Stack
-from polyarch.own_systems.stacks.hooks import SUFFIXES
-from polyarch.own_systems.stacks.packages import closest_to, function_of, modules_in, source_of
+from polyarch.own_systems.description.model import Service
+from polyarch.own_systems.description.project_files import entries_below
+from polyarch.own_systems.instruments.stacks import dumps
+from polyarch.own_systems.instruments.stacks.asking import Frame, Stack
+from polyarch.own_systems.instruments.stacks.hooks import SUFFIXES
+from polyarch.own_systems.instruments.stacks.packages import closest_to, function_of, modules_in, source_of
 
 Lines = tuple[Location, ...]
 """The project's frames of a stack, the innermost first."""

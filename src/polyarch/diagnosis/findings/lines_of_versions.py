@@ -9,7 +9,7 @@ from pathlib import Path
 from polyarch.core.redaction import redacted
 from polyarch.diagnosis.findings.lines import Lines, Sources
 from polyarch.diagnosis.findings.record import Location
-from polyarch.own_systems.description import Description, Service
+from polyarch.own_systems.description.model import Description, Service
 
 _PYTHON = re.compile(r'File "(?P<path>[^"]+)", line (?P<line>\d+), in (?P<function>\S+)')
 _OTHERS = re.compile(r"(?P<path>[\w./@+-]+\.(?:[cm]?js|ts|rb|go|php|java|kt|exs?|rs)):(?P<line>\d+)")

@@ -12,7 +12,7 @@ from polyarch.core import Verdict
 from polyarch.diagnosis.findings.record import RACE_ERROR, REPEATED_AMOUNT, Diagnosis, Finding
 from polyarch.diagnosis.oracle.aims import AT_A_CALL
 from polyarch.diagnosis.oracle.call_records import Calls, RequestCalls
-from polyarch.own_systems.workload.job import ACCEPTED, CONFIRMED
+from polyarch.own_systems.requests.job import ACCEPTED, CONFIRMED
 
 UNMATCHED = "of ignore matches nothing that this run has seen"
 

@@ -13,7 +13,7 @@ from polyarch.diagnosis.oracle.call_records import PROMISED, Gap
 from polyarch.diagnosis.oracle.outages import Observed
 from polyarch.diagnosis.oracle.usual.reach import Reach
 from polyarch.diagnosis.oracle.ways import REFUSALS, USUAL, WAYS
-from polyarch.own_systems.stand_ins.records import OutsideHost
+from polyarch.own_systems.description.outside import OutsideHost
 from polyarch.runtimes.links.protocols.names import may_write
 
 _WAYS = ("crash", "pause", *REFUSALS)

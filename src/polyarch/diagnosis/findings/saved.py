@@ -20,7 +20,7 @@ from polyarch.diagnosis.findings.record import INVARIANT, OF_WRITES, Finding, Ki
 from polyarch.diagnosis.oracle.aims import LOST_REPLY, RACE
 from polyarch.diagnosis.oracle.passages import OF_TIME
 from polyarch.experiment.results.stored import FINDING
-from polyarch.own_systems.workload.recording.links import route_words
+from polyarch.own_systems.journeys.recording.links import route_words
 
 OPTIONS = ("ask", "final", "seed", "rate", "latency", "place", "setup", "replicas", "replicated", "keep")
 """Those that a finding in the cache may hold."""

@@ -22,9 +22,9 @@ from polyarch.diagnosis.lab.project_lock import turn
 from polyarch.diagnosis.lab.stores import Stores
 from polyarch.diagnosis.oracle.outages import counted
 from polyarch.experiment.trial.trial import Trial
-from polyarch.own_systems.feeds.sql import Sql
-from polyarch.own_systems.invariants import URL, Invariant, invariants_in, port_variable
-from polyarch.own_systems.settings import variables_beside
+from polyarch.own_systems.description.invariants import URL, Invariant, invariants_in, port_variable
+from polyarch.own_systems.description.settings import variables_beside
+from polyarch.own_systems.products.feeds.sql import Sql
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.component import ComponentError
 

@@ -42,9 +42,9 @@ from polyarch.diagnosis.lab.subject import Subject
 from polyarch.diagnosis.oracle.usual.topology import configured_alike
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
+from polyarch.own_systems.requests.job import Requests
+from polyarch.own_systems.requests.visits import Script
 from polyarch.own_systems.system import OwnSystem
-from polyarch.own_systems.workload.job import Requests
-from polyarch.own_systems.workload.visits import Script
 
 T = TypeVar("T")
 

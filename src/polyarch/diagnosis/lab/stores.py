@@ -14,16 +14,16 @@ from polyarch.diagnosis.oracle.checkers.losses import family_of, loss_at, shown_
 from polyarch.diagnosis.oracle.key_names import queue_name
 from polyarch.diagnosis.oracle.outages import Loss
 from polyarch.diagnosis.oracle.usual.facts import Place
-from polyarch.own_systems.feeds.feed import Feed
-from polyarch.own_systems.feeds.known import FEEDS
-from polyarch.own_systems.feeds.triggers import LOG
-from polyarch.own_systems.invariants import ignored_in
+from polyarch.own_systems.description.invariants import ignored_in
+from polyarch.own_systems.instruments.feeds.feed import Feed
 from polyarch.own_systems.products.configuration import Login, logins
+from polyarch.own_systems.products.feeds.known import FEEDS
+from polyarch.own_systems.products.feeds.triggers import LOG
 from polyarch.own_systems.products.known import STORES
 from polyarch.own_systems.products.ports import ports_when_up
 from polyarch.own_systems.products.product import Contents
+from polyarch.own_systems.requests.statuses import words_of
 from polyarch.own_systems.system import as_started
-from polyarch.own_systems.workload.statuses import words_of
 from polyarch.runtimes.component import ComponentError
 
 

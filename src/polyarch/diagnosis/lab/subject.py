@@ -12,14 +12,14 @@ from polyarch.core.control import Experimenter
 from polyarch.diagnosis.oracle.parts import Parts
 from polyarch.diagnosis.oracle.usual.costs import service_of
 from polyarch.experiment.trial.trial import Trial
-from polyarch.own_systems.description import Service, is_dashboard, possible_fronts
+from polyarch.own_systems.description.model import Service, is_dashboard, possible_fronts
+from polyarch.own_systems.instruments.interface import Sandbox
+from polyarch.own_systems.instruments.operations import Connection, Operations
 from polyarch.own_systems.products.known import product_of
 from polyarch.own_systems.readers.detect import is_compose_file
-from polyarch.own_systems.sandbox.interface import Sandbox
-from polyarch.own_systems.sandbox.operations import Connection, Operations
+from polyarch.own_systems.requests.job import Requests
+from polyarch.own_systems.requests.setup import repeat
 from polyarch.own_systems.system import OwnSystem, RunningProgram
-from polyarch.own_systems.workload.job import Requests
-from polyarch.own_systems.workload.setup import repeat
 from polyarch.runtimes.component import ComponentError
 from polyarch.runtimes.local.session import LocalSession
 

@@ -18,8 +18,8 @@ from polyarch.diagnosis.oracle.aims import (
     Call,
 )
 from polyarch.diagnosis.oracle.outages import Observed
-from polyarch.own_systems.feeds.feed import Change
-from polyarch.own_systems.sandbox.operations import Connection
+from polyarch.own_systems.instruments.feeds.feed import Change
+from polyarch.own_systems.instruments.operations import Connection
 from polyarch.runtimes.links.ledger import Exchange
 from polyarch.runtimes.links.protocols.names import may_write
 

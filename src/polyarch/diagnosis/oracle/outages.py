@@ -8,8 +8,8 @@ from collections.abc import Collection, Mapping, Sequence
 from polyarch.core import Done
 from polyarch.core.records import Record
 from polyarch.experiment.probes.outage import Outage
+from polyarch.own_systems.instruments.messages import PowerCut
 from polyarch.own_systems.products.product import Contents
-from polyarch.own_systems.sandbox.messages import PowerCut
 from polyarch.runtimes.faults import spec
 
 BACKING_OFF = 20.0

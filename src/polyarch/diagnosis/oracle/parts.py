@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Mapping
 
-from polyarch.own_systems.description import UNKNOWN_STORE, Inspection, Service
+from polyarch.own_systems.description.model import UNKNOWN_STORE, Inspection, Service
 
 
 @dataclasses.dataclass(eq=False)

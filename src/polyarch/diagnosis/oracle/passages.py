@@ -13,7 +13,7 @@ from polyarch.diagnosis.oracle.aims import Call
 from polyarch.diagnosis.oracle.observation import Answer, Context, Observation, Timed
 from polyarch.diagnosis.oracle.usual.facts import TIME, Fact, Kind, facts_of
 from polyarch.diagnosis.oracle.usual.requests import Usual
-from polyarch.own_systems.feeds.feed import Change, net
+from polyarch.own_systems.instruments.feeds.feed import Change, net
 from polyarch.runtimes.links.protocols.names import MAIL, may_write
 
 WINDOW = 6.0

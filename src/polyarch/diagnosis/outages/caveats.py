@@ -6,7 +6,7 @@ import msgspec
 
 from polyarch.diagnosis.findings.record import Diagnosis, Finding
 from polyarch.diagnosis.outages.runner.control import ControlRun
-from polyarch.own_systems.workload.statuses import NO_VERDICT
+from polyarch.own_systems.requests.statuses import NO_VERDICT
 
 _FEW = 3
 """Fewer requests that were set aside do not spoil an experiment, if most of its requests count."""

@@ -48,8 +48,8 @@ from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
 from polyarch.experiment.workers.pool import can_fork, cores
-from polyarch.own_systems.stand_ins.records import attempts_in
-from polyarch.own_systems.workload.hindered import refuse_a_hindered_load
+from polyarch.own_systems.description.outside import attempts_in
+from polyarch.own_systems.requests.hindered import refuse_a_hindered_load
 
 _BRIEF, _LONG = 7.0, 25.0
 """Seconds that an experiment is expected to take; the second value: if it waits for timeouts."""

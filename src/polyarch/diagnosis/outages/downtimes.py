@@ -13,8 +13,8 @@ from polyarch.core import Done
 from polyarch.core.records import Record
 from polyarch.diagnosis.oracle.outages import LiveOutage, Loss, Observed, Wait, is_cache
 from polyarch.experiment.probes.outage import Outage
+from polyarch.own_systems.instruments.messages import PowerCut
 from polyarch.own_systems.products.product import Contents
-from polyarch.own_systems.sandbox.messages import PowerCut
 from polyarch.runtimes.faults import spec
 
 

@@ -50,9 +50,9 @@ from polyarch.experiment.results.base import ResultRecord
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
-from polyarch.own_systems.invariants import ignored_in, invariants_in, once_in
+from polyarch.own_systems.description.invariants import ignored_in, invariants_in, once_in
+from polyarch.own_systems.requests.job import is_confirmed
 from polyarch.own_systems.system import OwnSystem
-from polyarch.own_systems.workload.job import is_confirmed
 from polyarch.runtimes.faults.kinds import FAULTS
 
 _AIMED = 1 << 30

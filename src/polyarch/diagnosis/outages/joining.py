@@ -15,7 +15,7 @@ from polyarch.diagnosis.findings.merging import combined, ranked
 from polyarch.diagnosis.findings.record import REPEATED_AMOUNT, Diagnosis
 from polyarch.diagnosis.lab.invariants import NO_FAULT
 from polyarch.diagnosis.oracle.call_records import Calls, RequestCalls
-from polyarch.own_systems.workload.job import CONFIRMED, ONCE
+from polyarch.own_systems.requests.job import CONFIRMED, ONCE
 from polyarch.runtimes.links.protocols.names import may_write
 
 NOTHING_APPLIES = "none of the chosen kinds of fault applies to the chosen parts"

@@ -30,10 +30,10 @@ from polyarch.diagnosis.outages.totals import writes_of_visits
 from polyarch.experiment.load.generator import Load, LoadResult
 from polyarch.experiment.results.run import RunRecord
 from polyarch.experiment.trial.trial import Trial
-from polyarch.own_systems.feeds.feed import WAITING
-from polyarch.own_systems.stand_ins.records import OutsideHost, sentences
-from polyarch.own_systems.workload.job import CONFIRMED, ONCE, is_confirmed, names_of
-from polyarch.own_systems.workload.visits import USERS
+from polyarch.own_systems.description.outside import OutsideHost, sentences
+from polyarch.own_systems.instruments.feeds.feed import WAITING
+from polyarch.own_systems.requests.job import CONFIRMED, ONCE, is_confirmed, names_of
+from polyarch.own_systems.requests.visits import USERS
 from polyarch.runtimes.hints import say
 
 _IDLE = 0.8

@@ -31,9 +31,9 @@ from polyarch.diagnosis.outages.whole_parts import WholeParts, planned_outages
 from polyarch.experiment.results.run import BlastRadius, RunRecord, by_kind, operations_of
 from polyarch.experiment.trial.aggregate import never_done
 from polyarch.experiment.trial.trial import record_of
-from polyarch.own_systems.description import is_dashboard
-from polyarch.own_systems.stand_ins.records import sentences
-from polyarch.own_systems.workload.job import ACCEPTED, CONFIRMED, ONCE
+from polyarch.own_systems.description.model import is_dashboard
+from polyarch.own_systems.description.outside import sentences
+from polyarch.own_systems.requests.job import ACCEPTED, CONFIRMED, ONCE
 
 
 class Calm(Record, frozen=True):

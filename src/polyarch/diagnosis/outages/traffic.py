@@ -20,8 +20,8 @@ from polyarch.core.control import Experimenter
 from polyarch.diagnosis.lab.load.users import Users
 from polyarch.diagnosis.lab.subject import Subject, awaited
 from polyarch.experiment.trial.trial import Trial
-from polyarch.own_systems.workload.shapes import ERROR_ANSWER, Shape, Shapes, shape_of
-from polyarch.own_systems.workload.statuses import EVENTS, Statuses, place_of, words_of
+from polyarch.own_systems.requests.shapes import ERROR_ANSWER, Shape, Shapes, shape_of
+from polyarch.own_systems.requests.statuses import EVENTS, Statuses, place_of, words_of
 from polyarch.runtimes.base import SessionError
 
 _FIRST = 120.0

@@ -1,39 +1,8 @@
-"""What Polyarch knows of well-known servers.  Each has a module in ``catalogue/`` with a ``PRODUCT``.
+"""What Polyarch knows of well-known servers.  Each has a module in ``catalogue/`` with a ``PRODUCT``, or a
+package that also holds its feed and its standby.
 
 ``product`` says what that holds, and ``known`` finds the right one for a service.  The modules share
 ``programs`` (what replaces an image on ``local``), ``configuration`` (a service's files and passwords),
 ``guarantees`` (what its settings promise), ``greetings`` (how its server is recognised) and
 ``adapter`` (what ``check`` needs of a store).
 """
-
-from __future__ import annotations
-
-_SIDE_TOOLS = {
-    "adminer", "cadvisor", "dozzle", "flower", "grafana", "kafdrop", "kafka-ui", "kibana", "mongo-express",
-    "node-exporter", "pgadmin4", "pgweb", "phpmyadmin", "portainer", "portainer-ce", "redis-commander",
-    "redisinsight", "visualizer", "watchtower", "akhq", "kowl", "cp-enterprise-control-center",
-    "bull-board", "cloudbeaver", "dbgate", "phppgadmin", "phpredisadmin", "swagger-ui",
-}  # fmt: skip
-_MAIL_CATCHERS = {
-    "inbucket": "Inbucket", "mailcatcher": "MailCatcher", "mailcrab": "MailCrab", "maildev": "MailDev",
-    "mailhog": "MailHog", "mailpit": "Mailpit", "smtp4dev": "smtp4dev",
-}  # fmt: skip
-MAIL_CATCHERS = frozenset(_MAIL_CATCHERS.values())
-"""The products that stand for a mail server during development."""
-_CONSOLES = ("redpandadata/console", "vectorized/console", "conduktor/conduktor-console")
-"""Side tools whose last name says too little."""
-
-
-def short_name(name: str) -> str:
-    """An image or a program without its registry, folder and version."""
-    return name.partition("@")[0].rpartition("/")[2].partition(":")[0].lower()
-
-
-def is_side_tool(image: str) -> bool:
-    """Whether an image is a dashboard or an admin page, which users' requests do not need."""
-    return short_name(image) in _SIDE_TOOLS or any(name in image for name in _CONSOLES)
-
-
-def mail_catcher_in(*names: str) -> str:
-    """The mail catcher that one of these images or programs is; empty if none is."""
-    return next((_MAIL_CATCHERS[name] for name in map(short_name, names) if name in _MAIL_CATCHERS), "")

@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from polyarch.own_systems.description import Description, Service
+from polyarch.own_systems.description.model import Description, Service
 from polyarch.own_systems.products.configuration import Account, Login, configuration_of, logins
 from polyarch.own_systems.products.ports import client_ports
 

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import unquote
 
-from polyarch.own_systems.description import Service
+from polyarch.own_systems.description.model import Service
 
 LARGEST = 1 << 20
 """Bytes of the largest file that is read."""

@@ -8,8 +8,9 @@ import pkgutil
 import re
 from collections.abc import Callable, Collection, Sequence
 
-from polyarch.own_systems.description import Service
-from polyarch.own_systems.products import catalogue, short_name
+from polyarch.own_systems.description.images import short_name
+from polyarch.own_systems.description.model import Service
+from polyarch.own_systems.products import catalogue
 from polyarch.own_systems.products.adapter import Adapter
 from polyarch.own_systems.products.product import Product
 from polyarch.own_systems.products.programs import Container, Program

@@ -8,11 +8,11 @@ import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from polyarch.own_systems.description import Service
+from polyarch.own_systems.description.model import Service
 from polyarch.own_systems.products.configuration import configuration_of
 
 if TYPE_CHECKING:
-    from polyarch.own_systems.sandbox.interface import Sandbox
+    from polyarch.own_systems.instruments.interface import Sandbox
 
 _SETTING = re.compile(r"(?:(?<![\w-])(?:(?:--)?port|-[pP])|\\nport)[ \t=:'\"]+(\d+)")
 _VARIABLE = re.compile(r"PGPORT|MYSQL_TCP_PORT|[A-Z]+(_SENTINEL)?_PORT_NUMBER")

@@ -18,8 +18,8 @@ from typing import TYPE_CHECKING, NamedTuple
 from polyarch.runtimes.component import best_on
 
 if TYPE_CHECKING:
-    from polyarch.own_systems.readers.container_paths import Files
-    from polyarch.own_systems.readers.located_yaml import Notes, Place
+    from polyarch.own_systems.description.container_paths import Files
+    from polyarch.own_systems.description.located_yaml import Notes, Place
 
 _OFF_THE_PATH = ("/usr/sbin", "/usr/lib/postgresql/*/bin")
 """Where Debian installs programs that are not on the PATH of ordinary users."""

@@ -9,7 +9,7 @@ import re
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from polyarch.own_systems.products import is_side_tool, short_name
+from polyarch.own_systems.description.images import is_side_tool, short_name
 
 Definition = Mapping[str, Any]
 """A service in Compose's model."""

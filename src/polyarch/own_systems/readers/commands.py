@@ -12,7 +12,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
-from polyarch.own_systems.readers.container_paths import Files
+from polyarch.own_systems.description.container_paths import Files
 
 _BESIDE = (".venv/bin", "venv/bin", "env/bin", "node_modules/.bin")
 _OPERATORS = re.compile(r"[&|;<>$`*?[(){\\\n]|(?<![^\s])[#~]")

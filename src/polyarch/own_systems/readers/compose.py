@@ -14,8 +14,12 @@ from typing import Literal
 
 from polyarch.core.limits import DOCKERFILE
 from polyarch.core.listing import items_of, listed
-from polyarch.own_systems.description import Description, Health, Inspection, Service, Volume
-from polyarch.own_systems.products import is_side_tool
+from polyarch.own_systems.description.container_paths import MACHINE
+from polyarch.own_systems.description.images import is_side_tool
+from polyarch.own_systems.description.located_yaml import Map, Notes, Place, place_of
+from polyarch.own_systems.description.model import Description, Health, Inspection, Service, Volume
+from polyarch.own_systems.description.settings import KEYS
+from polyarch.own_systems.description.variables import read_variables
 from polyarch.own_systems.products.known import find_product
 from polyarch.own_systems.products.programs import Container, NotInstalled, Program
 from polyarch.own_systems.readers.commands import Start, is_written_for, search_path, split, with_paths
@@ -40,14 +44,10 @@ from polyarch.own_systems.readers.compose_values import (
     is_true,
     like,
 )
-from polyarch.own_systems.readers.container_paths import MACHINE
 from polyarch.own_systems.readers.dockerfile import Image, ignored, read_dockerfile
 from polyarch.own_systems.readers.image_defaults import Defaults, defaults_of
-from polyarch.own_systems.readers.located_yaml import Map, Notes, Place, place_of
 from polyarch.own_systems.readers.replacements import folder_of_store, product_in, with_mounts_in_project
 from polyarch.own_systems.readers.stand_ins import read_stand_ins
-from polyarch.own_systems.readers.variables import read_variables
-from polyarch.own_systems.settings import KEYS
 
 _TOP = {"name", "services", "volumes", "networks", "secrets", "configs", "include", "version", "models"}
 _MOST_SERVICES = 500

@@ -11,9 +11,9 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from polyarch.own_systems.description.located_yaml import Map, Place, Text, place_of
 from polyarch.own_systems.readers.compose_values import as_text, command_words
-from polyarch.own_systems.readers.located_yaml import Map, Place, Text, place_of
-from polyarch.own_systems.sandbox.engine.connection import NotStarted, compose_program
+from polyarch.own_systems.readers.engine import NotStarted, compose_program
 
 _PATIENCE = 60
 _WARNING = re.compile(r'level=warning msg="(.*variable is not set.*?)"$', re.MULTILINE)

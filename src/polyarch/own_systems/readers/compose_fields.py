@@ -6,8 +6,8 @@ import re
 import signal
 from collections.abc import Collection, Iterable, Iterator
 
+from polyarch.own_systems.description.located_yaml import Map, Notes, Place
 from polyarch.own_systems.readers.compose_values import as_number, as_text, as_texts, is_true, like
-from polyarch.own_systems.readers.located_yaml import Map, Notes, Place
 
 _READ = {
     "build", "command", "configs", "container_name", "depends_on", "deploy", "entrypoint", "env_file",

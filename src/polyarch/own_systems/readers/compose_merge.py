@@ -12,9 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from polyarch.core.limits import COMPOSE
-from polyarch.own_systems.readers.compose_config import Rejected, composes_model, located
-from polyarch.own_systems.readers.compose_values import MOST_PORTS, as_text, as_variable, is_true
-from polyarch.own_systems.readers.located_yaml import (
+from polyarch.own_systems.description.located_yaml import (
     Map,
     Notes,
     Override,
@@ -25,8 +23,10 @@ from polyarch.own_systems.readers.located_yaml import (
     merge,
     place_of,
 )  # fmt: skip
-from polyarch.own_systems.readers.variables import interpolate, is_plain, read_variables
-from polyarch.own_systems.settings import KEYS
+from polyarch.own_systems.description.settings import KEYS
+from polyarch.own_systems.description.variables import interpolate, is_plain, read_variables
+from polyarch.own_systems.readers.compose_config import Rejected, composes_model, located
+from polyarch.own_systems.readers.compose_values import MOST_PORTS, as_text, as_variable, is_true
 
 OURS = "polyarch.yaml"
 _DEFAULTS = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")

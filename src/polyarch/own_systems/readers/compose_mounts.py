@@ -8,13 +8,13 @@ from pathlib import Path
 
 import msgspec
 
-from polyarch.own_systems.description import Service, Volume
+from polyarch.own_systems.description.container_paths import MACHINE
+from polyarch.own_systems.description.located_yaml import Map, Notes, Place
+from polyarch.own_systems.description.model import Service, Volume
 from polyarch.own_systems.products.programs import Program
 from polyarch.own_systems.readers.compose_fields import check_name
 from polyarch.own_systems.readers.compose_values import as_text, as_texts
-from polyarch.own_systems.readers.container_paths import MACHINE
 from polyarch.own_systems.readers.dockerfile import Image
-from polyarch.own_systems.readers.located_yaml import Map, Notes, Place
 
 _DOCKER = "/var/run/docker.sock"
 _MACHINES_OWN = {

@@ -8,7 +8,7 @@ from collections.abc import Collection
 from decimal import Decimal
 from typing import Any
 
-from polyarch.own_systems.readers.located_yaml import Map, Override, Place, Plain, Text, place_of
+from polyarch.own_systems.description.located_yaml import Map, Override, Place, Plain, Text, place_of
 
 MOST_PORTS = 1000
 _UNITS = {"us": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0, "d": 86400.0}

@@ -12,8 +12,8 @@ from pathlib import Path
 import msgspec
 
 from polyarch.core.text import decoded
-from polyarch.own_systems.description import Description, Note
-from polyarch.own_systems.masking import remember_secrets
+from polyarch.own_systems.description.masking import remember_secrets
+from polyarch.own_systems.description.model import Description, Note
 
 _COMPOSE = re.compile(r"(docker-)?compose([.-][\w.-]+)?\.ya?ml|polyarch\.ya?ml")
 _PROCFILE = re.compile(r"Procfile(\.[\w.-]+)?|[\w-]+\.Procfile")
@@ -90,8 +90,8 @@ def read(
 
 def _with_requests(found: Description, path: Path, environment: Mapping[str, str]) -> Description:
     """A Procfile's system with what the settings beside it say about its users."""
+    from polyarch.own_systems.description.settings import read_settings, texts
     from polyarch.own_systems.readers.stand_ins import read_stand_ins
-    from polyarch.own_systems.settings import read_settings, texts
 
     settings, names = read_settings(path, environment), [service.name for service in found.services]
     front, audit = (str(settings.get(key) or "") for key in ("front", "audit"))
@@ -146,7 +146,7 @@ def described(source: str, engine: bool = False, overrides: str = "") -> Descrip
             "a service for each container, with the same image, command and variables"
         )
     elif engine:
-        from polyarch.own_systems.sandbox.engine.project import read_project
+        from polyarch.own_systems.readers.containers import read_project
 
         found = _renamed(read_project(Path(source), os.environ, overrides.splitlines()))
     else:

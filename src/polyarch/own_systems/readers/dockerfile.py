@@ -11,7 +11,8 @@ from fnmatch import fnmatchcase
 from pathlib import Path
 
 from polyarch.core.limits import DOCKERFILE
-from polyarch.own_systems.readers.container_paths import IMAGE_FOLDERS, Files
+from polyarch.own_systems.description.container_paths import IMAGE_FOLDERS, Files
+from polyarch.own_systems.description.located_yaml import Notes, Place
 from polyarch.own_systems.readers.dockerfile_syntax import (
     Instruction,
     Words,
@@ -20,7 +21,6 @@ from polyarch.own_systems.readers.dockerfile_syntax import (
     instructions,
     listed,
 )
-from polyarch.own_systems.readers.located_yaml import Notes, Place
 
 SHELL = ("/bin/sh", "-c")
 _NO_EFFECT = ("LABEL", "MAINTAINER", "ONBUILD", "STOPSIGNAL", "USER")

@@ -7,7 +7,7 @@ import sys
 
 from msgspec.structs import replace
 
-from polyarch.own_systems.description import Description, Health, Note, Service
+from polyarch.own_systems.description.model import Description, Health, Note, Service
 
 _CONNECTS = "import socket, sys; socket.create_connection(('localhost', int(sys.argv[1])))"
 _CLUSTER = re.compile(r"KAFKA_(CFG_)?(ZOOKEEPER_CONNECT|CONTROLLER_QUORUM_(VOTERS|BOOTSTRAP_SERVERS))")

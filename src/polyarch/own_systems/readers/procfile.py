@@ -11,9 +11,9 @@ import msgspec
 
 from polyarch.core.limits import PROCFILE
 from polyarch.core.listing import listed
-from polyarch.own_systems.description import Description, Note, Service
+from polyarch.own_systems.description.model import Description, Note, Service
+from polyarch.own_systems.description.variables import read_variables
 from polyarch.own_systems.readers.commands import Start, search_path, split
-from polyarch.own_systems.readers.variables import read_variables
 
 PROCESS = re.compile(r"(?P<name>[A-Za-z0-9_-]{1,128}):\s*(?P<command>.+)")
 _VARIABLE = re.compile(r"\$\{?(\w+)")

@@ -9,9 +9,9 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from polyarch.own_systems.description.located_yaml import Map, Override, load, merge
 from polyarch.own_systems.readers.compose_merge import Sources, overrides_of
 from polyarch.own_systems.readers.compose_values import as_text
-from polyarch.own_systems.readers.located_yaml import Map, Override, load, merge
 
 _DEVELOPMENT = re.compile(
     r"(?<![\w/.-])(--(reload|debug|watch|hot|inspect)|runserver\w*|nodemon|watch(files|medo)?|debugpy|air"

@@ -10,13 +10,13 @@ from typing import Literal
 
 from msgspec.structs import replace
 
-from polyarch.own_systems.description import Description, Service, Volume, lacks_an_application
-from polyarch.own_systems.products import mail_catcher_in
+from polyarch.own_systems.description.images import mail_catcher_in
+from polyarch.own_systems.description.located_yaml import Map, Notes
+from polyarch.own_systems.description.model import Description, Service, Volume, lacks_an_application
 from polyarch.own_systems.products.known import STORES, product_of
 from polyarch.own_systems.readers.commands import is_written_for
 from polyarch.own_systems.readers.compose_merge import FORMER_BUILD, FORMER_IMAGE, OURS
 from polyarch.own_systems.readers.compose_values import as_text
-from polyarch.own_systems.readers.located_yaml import Map, Notes
 
 _PACKAGES = ("node_modules", ".venv", "vendor")
 """A volume there would hide the packages that a local program needs."""

@@ -6,8 +6,8 @@ import json
 import re
 from typing import Any
 
-from polyarch.own_systems.readers.located_yaml import Map, Place, Plain
-from polyarch.own_systems.stand_ins.records import Answer, StandInSettings
+from polyarch.own_systems.description.located_yaml import Map, Place, Plain
+from polyarch.own_systems.description.outside import Answer, StandInSettings
 
 _HOST = re.compile(r"((?:[a-z0-9_*-]+\.)*[a-z0-9_*-]*[a-z*][a-z0-9_*-]*)(?::(\d{1,5}))?")
 _REQUEST = re.compile(r"([A-Za-z]+|\*) +([/*]\S*)")

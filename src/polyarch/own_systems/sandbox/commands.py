@@ -9,9 +9,9 @@ from typing import Any
 
 import msgspec
 
-from polyarch.own_systems.amqp import names_in
-from polyarch.own_systems.clock.keeper import Reading
-from polyarch.own_systems.stand_ins.records import MAIL_PORTS, OutsideHost
+from polyarch.own_systems.description.outside import MAIL_PORTS, OutsideHost
+from polyarch.own_systems.instruments.clock.keeper import Reading
+from polyarch.own_systems.products.catalogue.rabbitmq.amqp import names_in
 from polyarch.runtimes.component import ComponentError
 from polyarch.runtimes.links.call_faults import Orders, Seen
 from polyarch.runtimes.links.ledger import Exchange, told

@@ -8,9 +8,9 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from polyarch.own_systems.sandbox.operations import FORWARDED, SERVERS
+from polyarch.own_systems.instruments.operations import FORWARDED, SERVERS
+from polyarch.own_systems.sandbox.local.processes import Instance
 from polyarch.own_systems.sandbox.plain_copies import is_compiled
-from polyarch.own_systems.sandbox.processes import Instance
 from polyarch.runtimes.supervise.janitor import descendants
 
 _LISTENING = "0A"

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from polyarch.own_systems.description import Description
-from polyarch.own_systems.stand_ins.records import RESEND, OutsideHost
+from polyarch.own_systems.description.model import Description
+from polyarch.own_systems.description.outside import RESEND, OutsideHost
 from polyarch.runtimes.component import ComponentError
 from polyarch.runtimes.links.wires import Wires
 

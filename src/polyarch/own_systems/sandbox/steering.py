@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 
-from polyarch.own_systems.sandbox.messages import CLIENT
+from polyarch.own_systems.instruments.messages import CLIENT
 from polyarch.runtimes.links.steering import close_idle, steer
 from polyarch.runtimes.links.wires import Wires
 

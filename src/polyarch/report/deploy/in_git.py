@@ -4,7 +4,7 @@ import contextlib
 from collections.abc import Iterable
 from pathlib import Path
 
-from polyarch.own_systems.versions.revisions import GitError, git_paths
+from polyarch.own_systems.sandbox.versions.revisions import GitError, git_paths
 
 
 def kept_files(path: Path) -> list[str] | None:

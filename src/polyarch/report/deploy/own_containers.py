@@ -6,8 +6,8 @@ import math
 import re
 from typing import Any
 
+from polyarch.own_systems.description.located_yaml import Map
 from polyarch.own_systems.readers.compose_values import as_seconds, as_text, as_texts, is_true
-from polyarch.own_systems.readers.located_yaml import Map
 
 _KEPT = {
     "build", "cap_add", "cap_drop", "command", "configs", "container_name", "cpus", "deploy", "entrypoint",

@@ -16,12 +16,12 @@ import yaml
 
 from polyarch.choosing.applications.layout import slug
 from polyarch.experiment.results.choice import Choice, RoleSize, role_in_words
-from polyarch.own_systems.description import WEB_SERVERS, Description, Service
+from polyarch.own_systems.description.located_yaml import Map
+from polyarch.own_systems.description.model import WEB_SERVERS, Description, Service
 from polyarch.own_systems.readers.compose_merge import Sources
-from polyarch.own_systems.readers.located_yaml import Map
-from polyarch.own_systems.recognition import is_an_unknown_store
-from polyarch.own_systems.sandbox.engine.consent import check_kinds, hazards_in
-from polyarch.own_systems.spares import programs_in
+from polyarch.own_systems.readers.consent import check_kinds, hazards_in
+from polyarch.own_systems.sandbox.recognition import is_an_unknown_store
+from polyarch.own_systems.sandbox.spares import programs_in
 from polyarch.report.deploy.in_git import ignoring
 from polyarch.report.deploy.plan_data import COPIER, NEW_FILES, PlanData, literal
 from polyarch.report.figures import several

@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Any
 
 from polyarch.choosing.applications.layout import slug
-from polyarch.own_systems.feeds.sqlite import COMPANIONS, MAGIC
-from polyarch.own_systems.readers.located_yaml import Map
+from polyarch.own_systems.description.located_yaml import Map
+from polyarch.own_systems.instruments.feeds.sqlite import COMPANIONS, MAGIC
 from polyarch.report.deploy.in_git import kept_files
 
 COPIER = "plan-files"

@@ -16,11 +16,11 @@ from pathlib import Path
 from typing import Any, Literal, NamedTuple
 
 from polyarch.diagnosis.findings.record import Diagnosis
-from polyarch.own_systems.description import WEB_SERVERS, Description, Service
+from polyarch.own_systems.description.model import WEB_SERVERS, Description, Service
+from polyarch.own_systems.description.variables import read_variables
 from polyarch.own_systems.readers.compose_fields import aliases_of
 from polyarch.own_systems.readers.compose_merge import Resolved, Sources
 from polyarch.own_systems.readers.compose_values import as_texts, command_words
-from polyarch.own_systems.readers.variables import read_variables
 from polyarch.report.deploy import kubernetes
 from polyarch.report.deploy.architectures import Target, asked_for, reservations, yaml_text
 from polyarch.report.deploy.in_git import kept_files

@@ -16,7 +16,7 @@ from polyarch.diagnosis.oracle.usual.costs import RequestCost
 from polyarch.diagnosis.oracle.usual.reach import Proof
 from polyarch.diagnosis.oracle.ways import WAYS
 from polyarch.experiment.results.run import BlastRadius
-from polyarch.own_systems.workload.job import CONFIRMED
+from polyarch.own_systems.requests.job import CONFIRMED
 from polyarch.report.document import Cell, Document, Grid, Row
 from polyarch.report.figures import counted, several
 from polyarch.report.own_system.brevity import COLUMNS, LINES, Room, room_for

@@ -16,10 +16,10 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from polyarch.own_systems.description import Description
-from polyarch.own_systems.sandbox.client import Lab
-from polyarch.own_systems.sandbox.messages import Ended, Started, State, Usage
-from polyarch.own_systems.stand_ins.records import OutsideHost
+from polyarch.own_systems.description.model import Description
+from polyarch.own_systems.description.outside import OutsideHost
+from polyarch.own_systems.instruments.messages import Ended, Started, State, Usage
+from polyarch.own_systems.sandbox.local.client import Lab
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.cluster.code import fingerprints
 from polyarch.runtimes.cluster.machines import RemoteMachine, Station

@@ -14,8 +14,8 @@ import msgspec
 import psutil
 
 from polyarch.core import Architecture, Record, System
-from polyarch.own_systems.description import Description
-from polyarch.own_systems.sandbox.client import Lab
+from polyarch.own_systems.description.model import Description
+from polyarch.own_systems.sandbox.local.client import Lab
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.cluster.code import Source, check_project, write
 from polyarch.runtimes.cluster.tunnel import Peer, Tunnel

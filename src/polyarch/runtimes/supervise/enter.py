@@ -56,7 +56,7 @@ def run(
     ``files`` are namespaces (paths), ``host`` is a host name, ``user`` the uid as seen by the service, and
     ``own`` the folders that belong to that user.  ``binds``: the socket at which the ports that it binds are
     reported, under a ``name``.  ``prepared``: a file that is written to before the last command starts.
-    ``judged`` and ``writable`` put it behind a fence (``own_systems/sandbox/fence/``)."""
+    ``judged`` and ``writable`` put it behind a fence (``own_systems/sandbox/fenced/``)."""
     mark = os.open(prepared or os.devnull, os.O_WRONLY | os.O_CREAT, 0o600)
     if binds:
         report_binds(name, binds, judged or {}, skips_syncs=skips_syncs)

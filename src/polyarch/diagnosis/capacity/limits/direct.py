@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from polyarch.core import parameter
 from polyarch.experiment.trial.spec import Question
-from polyarch.own_systems.description import Description, Service
+from polyarch.own_systems.description.model import Description, Service
 from polyarch.own_systems.system import OwnSystem
 
 

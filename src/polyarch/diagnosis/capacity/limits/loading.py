@@ -17,7 +17,7 @@ from polyarch.experiment.load.generator import Load, LoadResult
 from polyarch.experiment.probes.saturation import Effort, Saturated, point_of, throughput
 from polyarch.experiment.results.run import LoadPoint
 from polyarch.experiment.trial.trial import Trial
-from polyarch.own_systems.sandbox.messages import CLIENT
+from polyarch.own_systems.instruments.messages import CLIENT
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.processors import processors
 from polyarch.runtimes.sim.calibrated import Costs

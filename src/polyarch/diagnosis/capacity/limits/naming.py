@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from polyarch.diagnosis.capacity.limits.loading import Loaded
 from polyarch.experiment.results.limits import Capacity, Limit
 from polyarch.experiment.results.profile import Learned, Span
-from polyarch.own_systems.sandbox.messages import CLIENT
+from polyarch.own_systems.instruments.messages import CLIENT
 
 _FULL = 0.85
 """The utilisation from which a thread or the machine is the limit."""

@@ -25,8 +25,8 @@ from polyarch.experiment.probes.saturation import Effort, Saturated, throughput
 from polyarch.experiment.results.limits import Capacity
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
+from polyarch.own_systems.requests.job import Requests, refusal
 from polyarch.own_systems.system import OwnSystem
-from polyarch.own_systems.workload.job import Requests, refusal
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.component import ComponentError
 from polyarch.runtimes.hints import say

@@ -26,9 +26,9 @@ from polyarch.experiment.results.limits import Capacity
 from polyarch.experiment.results.profile import PAUSE, Learned, Span
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
-from polyarch.own_systems.sandbox.messages import CLIENT
+from polyarch.own_systems.instruments.messages import CLIENT
+from polyarch.own_systems.requests.visits import label
 from polyarch.own_systems.system import OwnSystem
-from polyarch.own_systems.workload.visits import label
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.component import ComponentError
 from polyarch.runtimes.hints import say

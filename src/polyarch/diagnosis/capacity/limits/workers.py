@@ -15,7 +15,7 @@ from polyarch.diagnosis.capacity.limits.direct import Direct
 from polyarch.diagnosis.lab.subject import Subject
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
-from polyarch.own_systems.description import Description, Service
+from polyarch.own_systems.description.model import Description, Service
 from polyarch.own_systems.system import OwnSystem
 from polyarch.runtimes.hints import say
 

@@ -10,7 +10,7 @@ from urllib.parse import urljoin, urlsplit
 from polyarch.core import Response
 from polyarch.diagnosis.lab.instances.steps import Fetch, Outcome
 from polyarch.diagnosis.lab.steps import Steps
-from polyarch.own_systems.workload.markup import tags_of
+from polyarch.own_systems.requests.markup import tags_of
 
 CAUSE = "missing-asset"
 _HERE = re.compile(r"((localhost|127\.0\.0\.1)(:\d+)?)?")

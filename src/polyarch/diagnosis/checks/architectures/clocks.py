@@ -15,7 +15,7 @@ from polyarch.diagnosis.oracle.aims import LATE, Aim
 from polyarch.diagnosis.oracle.checkers.wording import told
 from polyarch.diagnosis.oracle.passages import WINDOW, spoken, work_in
 from polyarch.diagnosis.oracle.usual.facts import Kind
-from polyarch.own_systems.clock.itinerary import HOUR
+from polyarch.own_systems.instruments.clock.itinerary import HOUR
 
 _LEASE = 2 * HOUR
 """Seconds for which a job is held.  That outlasts common leases."""

@@ -11,14 +11,14 @@ from polyarch.diagnosis.checks.architectures.unchanged import Unchanged
 from polyarch.diagnosis.lab.instances.steps import CannotTry
 from polyarch.diagnosis.lab.stores import Stores
 from polyarch.diagnosis.oracle.usual.costs import service_of
-from polyarch.own_systems.attachments.database import MYSQL, POSTGRESQL, Database, Unavailable
-from polyarch.own_systems.attachments.pair import Pair
-from polyarch.own_systems.attachments.pooler import Mode, Pooler, pooler
-from polyarch.own_systems.attachments.splitter import Splitter
-from polyarch.own_systems.attachments.standbys.mysql import MySqlStandby
-from polyarch.own_systems.attachments.standbys.postgresql import PostgreSqlStandby
-from polyarch.own_systems.attachments.standbys.standby import Standby
-from polyarch.own_systems.sandbox.egress import joined
+from polyarch.own_systems.instruments.egress import joined
+from polyarch.own_systems.products.attachments.database import MYSQL, POSTGRESQL, Database, Unavailable
+from polyarch.own_systems.products.attachments.pair import Pair
+from polyarch.own_systems.products.attachments.splitter import Splitter
+from polyarch.own_systems.products.attachments.standby import Standby
+from polyarch.own_systems.products.catalogue.mysql.standby import MySqlStandby
+from polyarch.own_systems.products.catalogue.postgresql.pooler import Mode, Pooler, pooler
+from polyarch.own_systems.products.catalogue.postgresql.standby import PostgreSqlStandby
 
 _STANDBYS: dict[str, type[Standby]] = {POSTGRESQL: PostgreSqlStandby, MYSQL: MySqlStandby}
 

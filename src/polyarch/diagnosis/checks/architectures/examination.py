@@ -41,10 +41,10 @@ from polyarch.diagnosis.oracle.call_records import Calls
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.settings.checks import one_line
 from polyarch.experiment.trial.spec import Question
-from polyarch.own_systems.clock.itinerary import YEAR
-from polyarch.own_systems.sandbox.client import Lab
-from polyarch.own_systems.sandbox.shared_network import PROJECT, PortsLaboratory
-from polyarch.own_systems.spares import mounts_of, programs_in
+from polyarch.own_systems.instruments.clock.itinerary import YEAR
+from polyarch.own_systems.sandbox.fenced.shared_network import PROJECT, PortsLaboratory
+from polyarch.own_systems.sandbox.local.client import Lab
+from polyarch.own_systems.sandbox.spares import mounts_of, programs_in
 from polyarch.own_systems.system import OwnSystem, as_started
 
 T = TypeVar("T")

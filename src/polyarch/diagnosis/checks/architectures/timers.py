@@ -14,7 +14,7 @@ from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.checkers.wording import name_of
 from polyarch.diagnosis.oracle.passages import NO_SLOW_TIMER, Passage, work_in
 from polyarch.diagnosis.oracle.usual.facts import Kind
-from polyarch.own_systems.clock.itinerary import YEAR
+from polyarch.own_systems.instruments.clock.itinerary import YEAR
 
 DOUBLED = 1.5
 """Two timers do twice the work of one, but a window may hold one tick more or less."""

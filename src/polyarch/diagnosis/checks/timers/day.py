@@ -14,7 +14,7 @@ from polyarch.diagnosis.oracle.checkers.wording import name_of
 from polyarch.diagnosis.oracle.observation import Context
 from polyarch.diagnosis.oracle.passages import Moment, Passage, spoken, work_in
 from polyarch.diagnosis.oracle.usual.facts import Kind
-from polyarch.own_systems.clock.itinerary import DAY_AND_NIGHT
+from polyarch.own_systems.instruments.clock.itinerary import DAY_AND_NIGHT
 from polyarch.runtimes.links.protocols.names import may_write
 
 _NAMED = 3

@@ -26,7 +26,7 @@ from polyarch.diagnosis.oracle.call_records import Calls, Gap
 from polyarch.diagnosis.oracle.observation import Context
 from polyarch.diagnosis.oracle.passages import work_in
 from polyarch.diagnosis.oracle.usual.facts import place_of
-from polyarch.own_systems.clock.itinerary import DAY_AND_NIGHT, YEAR
+from polyarch.own_systems.instruments.clock.itinerary import DAY_AND_NIGHT, YEAR
 
 _DAY, _FAULTS, _WEEKS = "a day and a night", "faults in timers", "faults in weekly timers"
 

@@ -23,7 +23,7 @@ from polyarch.diagnosis.oracle.call_records import Gap
 from polyarch.diagnosis.oracle.checkers.wording import name_of, told
 from polyarch.diagnosis.oracle.passages import Moment, lasting_facts, spoken, work_in
 from polyarch.diagnosis.oracle.usual.facts import Fact, Place, facts_of, place_of
-from polyarch.own_systems.feeds.feed import Change
+from polyarch.own_systems.instruments.feeds.feed import Change
 from polyarch.runtimes.links.protocols.names import may_write
 
 _SOON = 30.0

@@ -21,8 +21,8 @@ from polyarch.diagnosis.oracle.aims import AT_A_CALL, KILLED, LOST_REPLY, LOST_R
 from polyarch.diagnosis.oracle.checkers.wording import name_of, told
 from polyarch.diagnosis.oracle.passages import Passage, spoken, work_in
 from polyarch.diagnosis.oracle.usual.facts import Kind
-from polyarch.own_systems.clock.itinerary import DAY_AND_NIGHT, HOUR, MINUTE
-from polyarch.own_systems.clock.services import WITHOUT_SESSIONS
+from polyarch.own_systems.instruments.clock.itinerary import DAY_AND_NIGHT, HOUR, MINUTE
+from polyarch.own_systems.instruments.clock.services import WITHOUT_SESSIONS
 
 _Experiment = Callable[[], Steps[Finding | None]]
 _CALLS, _QUICK = 4, 2

@@ -13,7 +13,7 @@ from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.aims import LATE, Aim, Call
 from polyarch.diagnosis.oracle.passages import Moment
 from polyarch.diagnosis.oracle.usual.facts import place_of
-from polyarch.own_systems.feeds.feed import Change, net
+from polyarch.own_systems.instruments.feeds.feed import Change, net
 from polyarch.runtimes.links.protocols.names import may_write
 
 Ending = Callable[[Change], object]

@@ -25,7 +25,7 @@ from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.runner.changes import Unreadable
 from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.checkers.pages import PageDifference
-from polyarch.own_systems.versions.merging import NEW, OLD
+from polyarch.own_systems.sandbox.versions.merging import NEW, OLD
 
 _NOWHERE = "polyarch-no-such-route"
 _NO_SUCH_METHOD = 405, 501

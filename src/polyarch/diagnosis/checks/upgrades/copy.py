@@ -18,11 +18,11 @@ from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.journeys.watching import Watcher
 from polyarch.diagnosis.lab.runner.changes import Unreadable
 from polyarch.experiment.trial.spec import Question
-from polyarch.own_systems.description import Description
+from polyarch.own_systems.description.model import Description
+from polyarch.own_systems.journeys.recording.substitutes import with_substitutes
+from polyarch.own_systems.requests.setup import STARTING
+from polyarch.own_systems.requests.visits import Script
 from polyarch.own_systems.system import OwnSystem
-from polyarch.own_systems.workload.recording.substitutes import with_substitutes
-from polyarch.own_systems.workload.setup import STARTING
-from polyarch.own_systems.workload.visits import Script
 
 _PAUSE = 0.25
 """Seconds between two tries while a system starts again after its installer."""

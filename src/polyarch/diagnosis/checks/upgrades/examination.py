@@ -44,14 +44,14 @@ from polyarch.diagnosis.lab.time_limit import TOO_LATE
 from polyarch.diagnosis.oracle.call_records import Calls
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.trial.spec import Question
-from polyarch.own_systems.description import WEB_SERVERS, Description
-from polyarch.own_systems.spares import programs_in, sharing_the_project
+from polyarch.own_systems.description.model import WEB_SERVERS, Description
+from polyarch.own_systems.requests.visits import SETUP
+from polyarch.own_systems.sandbox.spares import programs_in, sharing_the_project
+from polyarch.own_systems.sandbox.versions.covers import in_place
+from polyarch.own_systems.sandbox.versions.merging import NEW, OLD, has_changed
+from polyarch.own_systems.sandbox.versions.older import Older
+from polyarch.own_systems.sandbox.versions.sameness import doubts
 from polyarch.own_systems.system import OwnSystem
-from polyarch.own_systems.versions.covers import in_place
-from polyarch.own_systems.versions.merging import NEW, OLD, has_changed
-from polyarch.own_systems.versions.older import Older
-from polyarch.own_systems.versions.sameness import doubts
-from polyarch.own_systems.workload.visits import SETUP
 from polyarch.runtimes.base import SessionError
 
 

@@ -19,7 +19,7 @@ from polyarch.diagnosis.lab.instances.version_steps import Deploy, Locate
 from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.aims import SQLITE, Call
 from polyarch.diagnosis.oracle.usual.costs import service_of
-from polyarch.own_systems.versions.merging import OLD
+from polyarch.own_systems.sandbox.versions.merging import OLD
 
 _LONGEST = 200
 """Characters of an error that are quoted."""

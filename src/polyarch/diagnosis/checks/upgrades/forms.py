@@ -12,8 +12,8 @@ from msgspec.structs import replace
 from polyarch.core import Request, Response
 from polyarch.diagnosis.checks.upgrades.references import Phase, Versions
 from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.own_systems.versions.merging import OLD
-from polyarch.own_systems.workload.markup import tags_of
+from polyarch.own_systems.requests.markup import tags_of
+from polyarch.own_systems.sandbox.versions.merging import OLD
 
 _PART = re.compile(rb'(?i)content-disposition:[^\r\n]*?\bname="([^"]*)"')
 

@@ -13,12 +13,12 @@ from polyarch.diagnosis.lab.journey_lab import JourneyLab
 from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.runner.changes import Inventory
 from polyarch.diagnosis.oracle.usual.costs import service_of
-from polyarch.own_systems.description import Description
-from polyarch.own_systems.settings import FILE
-from polyarch.own_systems.versions.migration import Task, migration_in
-from polyarch.own_systems.versions.older import Older
-from polyarch.own_systems.workload.job import Requests
-from polyarch.own_systems.workload.visits import Script
+from polyarch.own_systems.description.model import Description
+from polyarch.own_systems.description.settings import FILE
+from polyarch.own_systems.requests.job import Requests
+from polyarch.own_systems.requests.visits import Script
+from polyarch.own_systems.sandbox.versions.migration import Task, migration_in
+from polyarch.own_systems.sandbox.versions.older import Older
 
 _BUILDS = re.compile(r"(?i)\b(CREATE|ALTER) TABLE\b")
 

@@ -17,7 +17,7 @@ from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.outages import counted
 from polyarch.diagnosis.oracle.usual.costs import service_of
-from polyarch.own_systems.versions.merging import NEW, OLD, TWIN
+from polyarch.own_systems.sandbox.versions.merging import NEW, OLD, TWIN
 
 _AGE = {OLD: "old", NEW: "new"}
 _MOST_SERVICES = 8

@@ -13,7 +13,7 @@ from polyarch.diagnosis.engine.steps import Report
 from polyarch.diagnosis.lab.instances.version_steps import Deploy
 from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.steps import Steps
-from polyarch.own_systems.versions.merging import NEW, OLD
+from polyarch.own_systems.sandbox.versions.merging import NEW, OLD
 
 _AGE = {OLD: "old", NEW: "new"}
 

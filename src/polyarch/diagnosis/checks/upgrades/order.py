@@ -16,7 +16,7 @@ from polyarch.diagnosis.engine.ledger import Ledger
 from polyarch.diagnosis.engine.steps import Perform
 from polyarch.diagnosis.lab.instances.version_steps import Deploy
 from polyarch.diagnosis.lab.steps import Steps
-from polyarch.own_systems.versions.merging import OLD
+from polyarch.own_systems.sandbox.versions.merging import OLD
 
 Part = Callable[[Versions], Steps[str | None]]
 """A part of a stage.  Only the last returns a summary."""

@@ -17,8 +17,8 @@ from polyarch.diagnosis.lab.journeys.shown import State
 from polyarch.diagnosis.lab.runner.plans import Patience
 from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.aims import Call
-from polyarch.own_systems.logs import cause_in, complains
-from polyarch.own_systems.versions.merging import NEW, OLD
+from polyarch.own_systems.description.logs import cause_in, complains
+from polyarch.own_systems.sandbox.versions.merging import NEW, OLD
 
 
 class Play(NamedTuple):

@@ -28,9 +28,9 @@ from polyarch.diagnosis.oracle.observation import Observation, Page
 from polyarch.diagnosis.oracle.passages import Passage
 from polyarch.diagnosis.oracle.usual.facts import Fact, Kind
 from polyarch.diagnosis.oracle.usual.requests import Usual
-from polyarch.own_systems.feeds.feed import Change
-from polyarch.own_systems.versions.merging import NEW, OLD
-from polyarch.own_systems.versions.migration import Task
+from polyarch.own_systems.instruments.feeds.feed import Change
+from polyarch.own_systems.sandbox.versions.merging import NEW, OLD
+from polyarch.own_systems.sandbox.versions.migration import Task
 from polyarch.runtimes.links.protocols.names import may_write
 
 _NUMBER = re.compile(r"[^\w-]*(-?\d{1,3}(?:,\d{3})+|-?\d+)(?:[.,](\d+))?\W*")

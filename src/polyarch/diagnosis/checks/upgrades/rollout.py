@@ -13,7 +13,7 @@ from polyarch.diagnosis.lab.instances.steps import CannotTry, NoStart
 from polyarch.diagnosis.lab.instances.version_steps import Deploy, Mark
 from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.outages import counted
-from polyarch.own_systems.versions.merging import NEW, OLD
+from polyarch.own_systems.sandbox.versions.merging import NEW, OLD
 
 _AFTER_A_ROLLBACK = Setting(
     "The old version fails on the new data", "After a rollback", remedies.for_a_rollback, "warning"

@@ -12,8 +12,8 @@ from polyarch.diagnosis.oracle import hints
 from polyarch.diagnosis.oracle.observation import Context
 from polyarch.diagnosis.oracle.usual.facts import Place, place_of
 from polyarch.diagnosis.oracle.usual.requests import Usual
-from polyarch.own_systems.feeds.feed import Change
-from polyarch.own_systems.workload.recording.links import leaves_of
+from polyarch.own_systems.instruments.feeds.feed import Change
+from polyarch.own_systems.journeys.recording.links import leaves_of
 
 _LONGEST = 12
 """Characters of an amount or of a choice.  A longer value may be a token, which differs in any two runs."""

@@ -13,7 +13,7 @@ from polyarch.diagnosis.lab.instances.version_steps import Ran, RunTask
 from polyarch.diagnosis.lab.runner.changes import Unreadable
 from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.usual.facts import facts_of, place_of
-from polyarch.own_systems.versions.migration import AT_START, Task
+from polyarch.own_systems.sandbox.versions.migration import AT_START, Task
 
 
 class Installation(NamedTuple):

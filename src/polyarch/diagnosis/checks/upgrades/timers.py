@@ -16,7 +16,7 @@ from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.checkers.wording import name_of, told
 from polyarch.diagnosis.oracle.passages import Passage
 from polyarch.diagnosis.oracle.usual.facts import Kind
-from polyarch.own_systems.versions.merging import NEW, OLD, TWIN
+from polyarch.own_systems.sandbox.versions.merging import NEW, OLD, TWIN
 
 
 def watch_the_old(known: Versions) -> Steps[None]:

@@ -21,8 +21,8 @@ from polyarch.diagnosis.lab.runner.changes import Unreadable
 from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.outages import counted
 from polyarch.diagnosis.oracle.usual.facts import Place
-from polyarch.own_systems.versions.merging import NEW, OLD
-from polyarch.own_systems.versions.migration import Task
+from polyarch.own_systems.sandbox.versions.merging import NEW, OLD
+from polyarch.own_systems.sandbox.versions.migration import Task
 from polyarch.runtimes.links.protocols.names import may_write
 
 OLD_ON_THE_NEW_SCHEMA = Setting(

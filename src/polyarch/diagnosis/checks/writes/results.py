@@ -39,10 +39,10 @@ from polyarch.diagnosis.lab.time_limit import TOO_LATE
 from polyarch.diagnosis.oracle.aims import RACE
 from polyarch.diagnosis.oracle.call_records import Calls, Gap, Tested
 from polyarch.diagnosis.oracle.outages import counted
-from polyarch.own_systems.stand_ins.records import OutsideHost, sentences
-from polyarch.own_systems.workload.messages.known import PROTOCOLS
-from polyarch.own_systems.workload.messages.redis import only_stores
-from polyarch.own_systems.workload.recording.relay import MOST
+from polyarch.own_systems.description.outside import OutsideHost, sentences
+from polyarch.own_systems.journeys.recording.relay import MOST
+from polyarch.own_systems.requests.messages.known import PROTOCOLS
+from polyarch.own_systems.requests.messages.redis import only_stores
 
 NO_WRITE = "no write could be tested"
 _NAMED = 6

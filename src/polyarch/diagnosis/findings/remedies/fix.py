@@ -17,10 +17,10 @@ import yaml
 from polyarch.diagnosis.findings.of_outages import NOT_TRIED
 from polyarch.diagnosis.findings.record import Finding
 from polyarch.diagnosis.findings.remedies.upstreams import eager_files
-from polyarch.own_systems.description import Description, Inspection
+from polyarch.own_systems.description.located_yaml import Map, load
+from polyarch.own_systems.description.model import Description, Inspection
 from polyarch.own_systems.products.known import REMEDIES, STORES
 from polyarch.own_systems.readers.compose_merge import overrides_of
-from polyarch.own_systems.readers.located_yaml import Map, load
 
 _HEADING = "# Written by polyarch run --fix.  Use it with docker compose -f, after your own files.\n"
 _ARGUMENTS = {cause: remedy.command for cause, remedy in REMEDIES.items() if remedy.command}

@@ -8,9 +8,9 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from polyarch.own_systems.readers.container_paths import CONFIGURATION, Files
+from polyarch.own_systems.description.container_paths import CONFIGURATION, Files
+from polyarch.own_systems.description.located_yaml import Notes
 from polyarch.own_systems.readers.dockerfile import read_dockerfile
-from polyarch.own_systems.readers.located_yaml import Notes
 
 _FOLDER = "/etc/nginx"
 _UPSTREAM = re.compile(r"\bupstream\s+\S+\s*\{[^{}]*\}")

@@ -14,8 +14,8 @@ from polyarch.diagnosis.lab.subject import Subject
 from polyarch.diagnosis.oracle.usual.costs import service_of
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
+from polyarch.own_systems.requests.job import Requests
 from polyarch.own_systems.system import OwnSystem
-from polyarch.own_systems.workload.job import Requests
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.component import ComponentError
 

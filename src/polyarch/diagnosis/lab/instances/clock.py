@@ -20,11 +20,11 @@ from polyarch.diagnosis.oracle.aims import AT_A_CALL, KILLED, OF_THE_REQUEST
 from polyarch.diagnosis.oracle.observation import Timed
 from polyarch.diagnosis.oracle.passages import WINDOW, Moment, Passage
 from polyarch.diagnosis.oracle.usual.costs import service_of
-from polyarch.own_systems.clock.build import library
-from polyarch.own_systems.clock.itinerary import itinerary_for
-from polyarch.own_systems.clock.keeper import Reading
-from polyarch.own_systems.clock.services import TOLERATED_SKEW
-from polyarch.own_systems.feeds.feed import net
+from polyarch.own_systems.instruments.clock.build import library
+from polyarch.own_systems.instruments.clock.itinerary import itinerary_for
+from polyarch.own_systems.instruments.clock.keeper import Reading
+from polyarch.own_systems.instruments.clock.services import TOLERATED_SKEW
+from polyarch.own_systems.instruments.feeds.feed import net
 from polyarch.runtimes.links.protocols.names import may_write
 
 SWITCH = "POLYARCH_CLOCK"

@@ -22,7 +22,7 @@ from polyarch.diagnosis.lab.steps import Step
 from polyarch.diagnosis.oracle.checkers.pages import PageDifference, page_difference
 from polyarch.diagnosis.oracle.observation import Page
 from polyarch.diagnosis.oracle.usual.costs import service_of
-from polyarch.own_systems.workload.recording.substitutes import with_substitutes
+from polyarch.own_systems.journeys.recording.substitutes import with_substitutes
 
 Pages = Mapping[Shown, Sequence[Page]]
 CLIENTS = 4

@@ -13,7 +13,7 @@ from collections.abc import Collection, Iterable, Sequence
 from polyarch.diagnosis.lab.instances.steps import BOTH, FIRST, NoStart
 from polyarch.diagnosis.lab.subject import Subject
 from polyarch.diagnosis.oracle.usual.costs import service_of
-from polyarch.own_systems.spares import programs_in
+from polyarch.own_systems.sandbox.spares import programs_in
 from polyarch.runtimes.component import ComponentError
 
 NO_DATA = re.compile(r"/__pycache__(/|$)|/node_modules/|\.(log|pid|sock)$|/hsperfdata_")

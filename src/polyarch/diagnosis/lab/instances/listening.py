@@ -12,9 +12,9 @@ from polyarch.diagnosis.lab.instances import steps
 from polyarch.diagnosis.lab.instances.stage import MoveStage
 from polyarch.diagnosis.lab.runner.visits import LOOK
 from polyarch.diagnosis.lab.subject import awaited
-from polyarch.own_systems.workload.recording.substitutes import with_substitutes
-from polyarch.own_systems.workload.sending.streams import REPLY
-from polyarch.own_systems.workload.statuses import PATIENCE
+from polyarch.own_systems.journeys.recording.substitutes import with_substitutes
+from polyarch.own_systems.requests.sending.streams import REPLY
+from polyarch.own_systems.requests.statuses import PATIENCE
 
 
 async def listen(x: Experimenter, stage: MoveStage, order: steps.Listen) -> list[bytes] | None:

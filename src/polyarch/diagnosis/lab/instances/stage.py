@@ -18,7 +18,7 @@ from polyarch.diagnosis.lab.runner.visits import LOOK, QUIET
 from polyarch.diagnosis.lab.subject import awaited
 from polyarch.diagnosis.oracle.aims import Call
 from polyarch.diagnosis.oracle.observation import Answer, Observation
-from polyarch.own_systems.workload.recording.substitutes import substitutes, with_substitutes
+from polyarch.own_systems.journeys.recording.substitutes import substitutes, with_substitutes
 
 _AFTER_A_WRITE = 0.03
 """Seconds of silence in which one instance can tell another of a change."""

@@ -16,7 +16,7 @@ from polyarch.diagnosis.lab.stores import Stores
 from polyarch.diagnosis.oracle.aims import Aim, Call
 from polyarch.diagnosis.oracle.observation import Observation, Page
 from polyarch.diagnosis.oracle.passages import Moment, Passage
-from polyarch.own_systems.clock.itinerary import DAY_AND_NIGHT
+from polyarch.own_systems.instruments.clock.itinerary import DAY_AND_NIGHT
 
 T = TypeVar("T")
 FIRST, SECOND = 0, 1

@@ -25,13 +25,13 @@ from polyarch.diagnosis.lab.runner.changes import Unreadable
 from polyarch.diagnosis.lab.runner.visits import LOOK, QUIET
 from polyarch.diagnosis.lab.subject import awaited
 from polyarch.diagnosis.oracle.usual.costs import service_of
-from polyarch.own_systems.feeds.feed import net
-from polyarch.own_systems.logs import cause_in, complains
-from polyarch.own_systems.stacks.asking import Stack
-from polyarch.own_systems.stand_ins.records import is_about_the_seal
-from polyarch.own_systems.versions.merging import NEW, OLD
-from polyarch.own_systems.workload.cookies import name_and_value
-from polyarch.own_systems.workload.recording.substitutes import substitutes
+from polyarch.own_systems.description.logs import cause_in, complains
+from polyarch.own_systems.description.outside import is_about_the_seal
+from polyarch.own_systems.instruments.feeds.feed import net
+from polyarch.own_systems.instruments.stacks.asking import Stack
+from polyarch.own_systems.journeys.recording.substitutes import substitutes
+from polyarch.own_systems.requests.cookies import name_and_value
+from polyarch.own_systems.sandbox.versions.merging import NEW, OLD
 from polyarch.runtimes.component import ComponentError
 
 _LONGEST_TASK = 600.0

@@ -13,8 +13,8 @@ from polyarch.diagnosis.lab.runner.changes import Inventory
 from polyarch.diagnosis.lab.runner.plans import Patience
 from polyarch.diagnosis.lab.steps import Step
 from polyarch.diagnosis.oracle.aims import Call
-from polyarch.own_systems.feeds.feed import Change
-from polyarch.own_systems.versions.migration import Task
+from polyarch.own_systems.instruments.feeds.feed import Change
+from polyarch.own_systems.sandbox.versions.migration import Task
 
 
 @dataclass(frozen=True)

@@ -11,8 +11,8 @@ from polyarch.core.control import Experimenter
 from polyarch.diagnosis.lab.instances.clock import Clock
 from polyarch.diagnosis.lab.runner.visits import LOOK, QUIET
 from polyarch.diagnosis.lab.subject import awaited
-from polyarch.own_systems.clock.itinerary import Itinerary, next_deadline, next_tick
-from polyarch.own_systems.clock.services import WITHOUT_SESSIONS
+from polyarch.own_systems.instruments.clock.itinerary import Itinerary, next_deadline, next_tick
+from polyarch.own_systems.instruments.clock.services import WITHOUT_SESSIONS
 
 _SLOW_JOB, _MOST_HASTENED = 20.0, 200.0
 """Seconds that a silent worker gets for its job, and that all get together, since tokens expire."""

@@ -21,7 +21,7 @@ from polyarch.diagnosis.oracle.usual.caches import Use, caches_in
 from polyarch.diagnosis.oracle.usual.facts import Place, place_of
 from polyarch.diagnosis.oracle.usual.sent import is_write
 from polyarch.diagnosis.oracle.usual.timers import timers_in
-from polyarch.own_systems.feeds.feed import Change, net
+from polyarch.own_systems.instruments.feeds.feed import Change, net
 
 _SLOW_TIMER = 5.5
 """Seconds for which the idle system is watched if a worker has made no call yet.  Many poll every five."""

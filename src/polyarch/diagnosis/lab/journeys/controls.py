@@ -22,7 +22,7 @@ from polyarch.diagnosis.oracle.usual.facts import Place, place_of
 from polyarch.diagnosis.oracle.usual.requests import Usual
 from polyarch.diagnosis.oracle.usual.sent import is_write
 from polyarch.diagnosis.oracle.usual.statements import numbered_alike
-from polyarch.own_systems.feeds.feed import WAITING
+from polyarch.own_systems.instruments.feeds.feed import WAITING
 
 _PROMPT = 0.01
 """Seconds of silence that end a request in a system that has never worked after an answer."""

@@ -15,10 +15,10 @@ from polyarch.diagnosis.lab.journeys.shown import State
 from polyarch.diagnosis.lab.journeys.watching import Watcher
 from polyarch.diagnosis.lab.runner.changes import Unreadable
 from polyarch.diagnosis.oracle.usual.sent import is_write
-from polyarch.own_systems.exploring.explorer import Exploration, explore, logins_in
-from polyarch.own_systems.feeds.feed import Change, net
-from polyarch.own_systems.workload.recording.exchanges import Exchange
-from polyarch.own_systems.workload.templates import TIMEOUT
+from polyarch.own_systems.instruments.feeds.feed import Change, net
+from polyarch.own_systems.journeys.exploring.explorer import Exploration, explore, logins_in
+from polyarch.own_systems.journeys.recording.exchanges import Exchange
+from polyarch.own_systems.requests.templates import TIMEOUT
 
 _FOR_A_WRITE = 60.0
 """Seconds for the answer to a write, which may be an installer."""

@@ -23,8 +23,8 @@ from polyarch.diagnosis.lab.subject import awaited
 from polyarch.diagnosis.oracle.aims import KILLED, RACE
 from polyarch.diagnosis.oracle.observation import Observation, Recovery
 from polyarch.diagnosis.oracle.usual.facts import Kind, place_of
-from polyarch.own_systems.feeds.feed import Change
-from polyarch.own_systems.feeds.redis import Redis
+from polyarch.own_systems.instruments.feeds.feed import Change
+from polyarch.own_systems.products.catalogue.redis.feed import Redis
 
 _RECOVERY = 8.0
 """Seconds in which a request must work again after a fault.  A pool may first hand out dead connections."""

@@ -32,9 +32,16 @@ from polyarch.diagnosis.lab.time_limit import GRACE
 from polyarch.diagnosis.oracle.aims import KILLED, RACE, SQLITE, Aim, Call
 from polyarch.diagnosis.oracle.usual.costs import service_of
 from polyarch.experiment.trial.spec import Question
-from polyarch.own_systems.stacks.asking import ASK, PREPARE, WAKE_CONTAINER, Stack, ask_in, stacks_in
-from polyarch.own_systems.stacks.dumps import GO, Runtime, dump, runtime_of
-from polyarch.own_systems.stacks.hooks import FOLDER, folder_of, has_hooks
+from polyarch.own_systems.instruments.stacks.asking import (
+    ASK,
+    PREPARE,
+    WAKE_CONTAINER,
+    Stack,
+    ask_in,
+    stacks_in,
+)
+from polyarch.own_systems.instruments.stacks.dumps import GO, Runtime, dump, runtime_of
+from polyarch.own_systems.instruments.stacks.hooks import FOLDER, folder_of, has_hooks
 from polyarch.own_systems.system import OwnSystem
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.component import ComponentError

@@ -13,11 +13,11 @@ from polyarch.core import Failure, Request, Response
 from polyarch.core.records import Record
 from polyarch.diagnosis.lab.journeys.selection import changes_the_schema
 from polyarch.diagnosis.lab.journeys.watching import Watcher
-from polyarch.own_systems.workload.recording.exchanges import Exchange
-from polyarch.own_systems.workload.recording.privacy import Privacy
-from polyarch.own_systems.workload.recording.substitutes import substitutes, with_substitutes
-from polyarch.own_systems.workload.setup import FOR_A_REQUEST, STARTING
-from polyarch.own_systems.workload.templates import TIMEOUT
+from polyarch.own_systems.journeys.recording.exchanges import Exchange
+from polyarch.own_systems.journeys.recording.privacy import Privacy
+from polyarch.own_systems.journeys.recording.substitutes import substitutes, with_substitutes
+from polyarch.own_systems.requests.setup import FOR_A_REQUEST, STARTING
+from polyarch.own_systems.requests.templates import TIMEOUT
 
 _PAUSE, _BEHIND = 0.25, 2.0
 """Seconds between two tries of a page that fails, and for all tries beyond the people's own wait."""

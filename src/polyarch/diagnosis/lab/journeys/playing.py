@@ -20,11 +20,11 @@ from polyarch.diagnosis.lab.journeys.watching import Watcher
 from polyarch.diagnosis.lab.runner.draws import draws, varies, with_variants
 from polyarch.diagnosis.lab.runner.learning import name_of, names_a_write
 from polyarch.diagnosis.lab.runner.stopped import reason_and_cure
-from polyarch.own_systems.workload.secrets import SECRET, secrets_for
-from polyarch.own_systems.workload.sending.logins import asks_for_a_password
-from polyarch.own_systems.workload.sending.player import Player
-from polyarch.own_systems.workload.setup import ask_when_ready, perform
-from polyarch.own_systems.workload.visits import Manner, Script, Step, label
+from polyarch.own_systems.requests.secrets import SECRET, secrets_for
+from polyarch.own_systems.requests.sending.logins import asks_for_a_password
+from polyarch.own_systems.requests.sending.player import Player
+from polyarch.own_systems.requests.setup import ask_when_ready, perform
+from polyarch.own_systems.requests.visits import Manner, Script, Step, label
 from polyarch.runtimes.base import SessionError
 
 _CATCHING_UP, _PAUSE = 3.0, 0.3

@@ -8,10 +8,10 @@ import msgspec
 
 from polyarch.core import Done, Failure, Request, Response
 from polyarch.core.errors import Refused
-from polyarch.own_systems.workload.job import Requests
-from polyarch.own_systems.workload.read_back import ReadBacks
-from polyarch.own_systems.workload.sending.sessions import Session
-from polyarch.own_systems.workload.visits import Manner
+from polyarch.own_systems.requests.job import Requests
+from polyarch.own_systems.requests.read_back import ReadBacks
+from polyarch.own_systems.requests.sending.sessions import Session
+from polyarch.own_systems.requests.visits import Manner
 
 
 class Reader:

@@ -29,10 +29,10 @@ from polyarch.diagnosis.lab.subject import awaited
 from polyarch.diagnosis.lab.time_limit import TOO_LATE
 from polyarch.diagnosis.oracle.aims import RACE
 from polyarch.diagnosis.oracle.observation import Answer, Observation, Page
-from polyarch.own_systems.workload.cookies import cookies_in, name_and_value
-from polyarch.own_systems.workload.recording.substitutes import substitutes, with_substitutes
-from polyarch.own_systems.workload.statuses import PATIENCE
-from polyarch.own_systems.workload.templates import TIMEOUT, unique_uuid, unique_value
+from polyarch.own_systems.journeys.recording.substitutes import substitutes, with_substitutes
+from polyarch.own_systems.requests.cookies import cookies_in, name_and_value
+from polyarch.own_systems.requests.statuses import PATIENCE
+from polyarch.own_systems.requests.templates import TIMEOUT, unique_uuid, unique_value
 
 _SLOWER = 4
 """A slow request gets so many times its own duration in addition.  In a race, it is held for a while and

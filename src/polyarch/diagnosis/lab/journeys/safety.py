@@ -13,9 +13,9 @@ from polyarch.diagnosis.lab.journeys.shown import Journey, Shown
 from polyarch.diagnosis.lab.runner.stopped import reason_and_cure
 from polyarch.diagnosis.lab.subject import Subject
 from polyarch.diagnosis.oracle.observation import Observation
-from polyarch.own_systems.sandbox.interface import Sandbox
+from polyarch.own_systems.description.outside import RESEND, attempts_in
+from polyarch.own_systems.instruments.interface import Sandbox
 from polyarch.own_systems.sandbox.sealing import host_names, way_past_the_wires
-from polyarch.own_systems.stand_ins.records import RESEND, attempts_in
 from polyarch.runtimes.hints import say
 
 SEND_AGAIN = "If all that the application can reach is test data, add --resend."

@@ -15,7 +15,7 @@ from polyarch.diagnosis.lab.journeys.shown import Journey, Shown
 from polyarch.diagnosis.oracle.checkers.sequences import stored_values
 from polyarch.diagnosis.oracle.usual.effects import Pattern
 from polyarch.diagnosis.oracle.usual.sent import verb_of
-from polyarch.own_systems.workload.messages.redis import only_stores
+from polyarch.own_systems.requests.messages.redis import only_stores
 
 MOST_KINDS = 200
 """At a few seconds for each, more would not fit the time limit."""

@@ -26,15 +26,15 @@ from polyarch.diagnosis.oracle.checkers.sequences import stored_values
 from polyarch.diagnosis.oracle.observation import Observation, Page
 from polyarch.diagnosis.oracle.usual.facts import Place
 from polyarch.diagnosis.oracle.usual.sent import is_write
-from polyarch.own_systems.workload.recording.exchanges import Exchange
-from polyarch.own_systems.workload.recording.slots import Slot, slots_of
-from polyarch.own_systems.workload.recording.substitutes import with_substitutes
-from polyarch.own_systems.workload.sending import streams
-from polyarch.own_systems.workload.sending.sessions import Session
-from polyarch.own_systems.workload.shapes import shape_of
-from polyarch.own_systems.workload.statuses import EVENTS, place_of
-from polyarch.own_systems.workload.templates import WEBSOCKET, Template
-from polyarch.own_systems.workload.visits import Manner, Script, Step
+from polyarch.own_systems.journeys.recording.exchanges import Exchange
+from polyarch.own_systems.journeys.recording.slots import Slot, slots_of
+from polyarch.own_systems.journeys.recording.substitutes import with_substitutes
+from polyarch.own_systems.requests.sending import streams
+from polyarch.own_systems.requests.sending.sessions import Session
+from polyarch.own_systems.requests.shapes import shape_of
+from polyarch.own_systems.requests.statuses import EVENTS, place_of
+from polyarch.own_systems.requests.templates import WEBSOCKET, Template
+from polyarch.own_systems.requests.visits import Manner, Script, Step
 from polyarch.runtimes.links.protocols.names import without_values
 
 _SMALL_ID = re.compile(r"\d{1,4}")

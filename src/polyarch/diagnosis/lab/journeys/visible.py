@@ -19,7 +19,7 @@ from polyarch.core import Response
 from polyarch.diagnosis.lab.runner.wire_log import digest
 from polyarch.diagnosis.oracle.checkers.sequences import offers, offers_in
 from polyarch.diagnosis.oracle.observation import Page
-from polyarch.own_systems.workload.markup import Tag, tags_of
+from polyarch.own_systems.requests.markup import Tag, tags_of
 
 _DURATION = re.compile(r"\b\d+(?:\.\d+)?[mµ]s\b")
 """Two undisturbed runs may take the same number of milliseconds, and so hide that it varies."""

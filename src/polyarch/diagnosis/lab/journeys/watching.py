@@ -22,17 +22,17 @@ from polyarch.diagnosis.lab.runner.changes import Unreadable
 from polyarch.diagnosis.lab.runner.visits import Visitor
 from polyarch.diagnosis.oracle.observation import Answer, Observation
 from polyarch.diagnosis.oracle.usual.facts import place_of
-from polyarch.own_systems.feeds.feed import Change, net
-from polyarch.own_systems.stand_ins.records import MAILBOX
-from polyarch.own_systems.workload.messages.known import PROTOCOLS, send_message
-from polyarch.own_systems.workload.messages.protocol import TO_PORT
-from polyarch.own_systems.workload.recording.exchanges import Exchange
-from polyarch.own_systems.workload.recording.relay import MOST
-from polyarch.own_systems.workload.sending.connections import Doors
-from polyarch.own_systems.workload.setup import STARTING
-from polyarch.own_systems.workload.statuses import NOT_HTTP
-from polyarch.own_systems.workload.templates import TIMEOUT
-from polyarch.own_systems.workload.visits import Manner
+from polyarch.own_systems.description.outside import MAILBOX
+from polyarch.own_systems.instruments.feeds.feed import Change, net
+from polyarch.own_systems.journeys.recording.exchanges import Exchange
+from polyarch.own_systems.journeys.recording.relay import MOST
+from polyarch.own_systems.requests.messages.known import PROTOCOLS, send_message
+from polyarch.own_systems.requests.messages.protocol import TO_PORT
+from polyarch.own_systems.requests.sending.connections import Doors
+from polyarch.own_systems.requests.setup import STARTING
+from polyarch.own_systems.requests.statuses import NOT_HTTP
+from polyarch.own_systems.requests.templates import TIMEOUT
+from polyarch.own_systems.requests.visits import Manner
 
 MOST_CHANGES = 120_000
 """Changed rows of one request.  With more, each experiment would overrun the time limit by too much."""

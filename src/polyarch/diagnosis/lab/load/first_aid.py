@@ -14,8 +14,8 @@ from polyarch.core.redaction import redacted_data
 from polyarch.diagnosis.lab.load.users import Scripted
 from polyarch.diagnosis.lab.subject import Subject, awaited
 from polyarch.experiment.trial.trial import Trial
-from polyarch.own_systems.logs import cause_in, complains
-from polyarch.own_systems.workload.visits import Script, label
+from polyarch.own_systems.description.logs import cause_in, complains
+from polyarch.own_systems.requests.visits import Script, label
 
 MIGRATE = "if it needs a migration, add it to polyarch.yaml as setup: [{service: NAME, command: …}]"
 SHOW = "if the system needs an installer or an account, show it with polyarch init --browse or --tests"

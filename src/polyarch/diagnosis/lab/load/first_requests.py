@@ -16,12 +16,12 @@ from polyarch.diagnosis.lab.subject import Subject, awaited
 from polyarch.diagnosis.oracle.usual.costs import service_of
 from polyarch.diagnosis.oracle.usual.system import UsualSystem
 from polyarch.experiment.trial.trial import Trial
-from polyarch.own_systems.description import chosen_front, members_with, possible_fronts
-from polyarch.own_systems.workload.job import is_confirmed
-from polyarch.own_systems.workload.shapes import ERROR_ANSWER
-from polyarch.own_systems.workload.statuses import NOT_HTTP
-from polyarch.own_systems.workload.templates import TCP
-from polyarch.own_systems.workload.visits import USERS, Script
+from polyarch.own_systems.description.model import chosen_front, members_with, possible_fronts
+from polyarch.own_systems.requests.job import is_confirmed
+from polyarch.own_systems.requests.shapes import ERROR_ANSWER
+from polyarch.own_systems.requests.statuses import NOT_HTTP
+from polyarch.own_systems.requests.templates import TCP
+from polyarch.own_systems.requests.visits import USERS, Script
 from polyarch.runtimes.hints import say
 
 _WARM_UP, _WRONG = 30.0, 2.0

@@ -18,13 +18,13 @@ from polyarch.core.control import Experimenter
 from polyarch.core.redaction import redacted
 from polyarch.diagnosis.lab.load.users import Scripted
 from polyarch.diagnosis.lab.subject import Subject
-from polyarch.own_systems.exploring.hints import LOGS_OUT
-from polyarch.own_systems.exploring.values import INVENTED
-from polyarch.own_systems.workload.job import is_confirmed, names_of
-from polyarch.own_systems.workload.sending.logins import LOGIN
-from polyarch.own_systems.workload.sending.streams import is_a_stream
-from polyarch.own_systems.workload.templates import Template
-from polyarch.own_systems.workload.visits import SETUP, Script, Step
+from polyarch.own_systems.journeys.exploring.hints import LOGS_OUT
+from polyarch.own_systems.journeys.exploring.values import INVENTED
+from polyarch.own_systems.requests.job import is_confirmed, names_of
+from polyarch.own_systems.requests.sending.logins import LOGIN
+from polyarch.own_systems.requests.sending.streams import is_a_stream
+from polyarch.own_systems.requests.templates import Template
+from polyarch.own_systems.requests.visits import SETUP, Script, Step
 from polyarch.runtimes.links.protocols.names import without_values
 
 _MOST_STEPS, _MOST_VISITS = 300, 12

@@ -14,8 +14,8 @@ from polyarch.diagnosis.lab.subject import Subject
 from polyarch.experiment.load.generator import LoadResult
 from polyarch.experiment.measure.histogram import Histogram
 from polyarch.experiment.trial.trial import Trial
-from polyarch.own_systems.workload.statuses import NO_VERDICT, RATE_LIMITED
-from polyarch.own_systems.workload.visits import Script, label
+from polyarch.own_systems.requests.statuses import NO_VERDICT, RATE_LIMITED
+from polyarch.own_systems.requests.visits import Script, label
 
 _WINDOW = 65.0
 """Seconds for which users wait for a rate limit: enough for one that counts by the minute."""

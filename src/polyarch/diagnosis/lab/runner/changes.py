@@ -9,16 +9,24 @@ from collections.abc import AsyncIterator, Coroutine, Iterable, Mapping, Sequenc
 from typing import Any, NamedTuple, TypeVar
 
 from polyarch.diagnosis.lab.stores import Stores
-from polyarch.own_systems.description import UNKNOWN_STORE
-from polyarch.own_systems.feeds.feed import WAITING, Change, Conflict, Difference, Feed, Place, Position
-from polyarch.own_systems.feeds.folders import index_of
-from polyarch.own_systems.feeds.history import NotRewound
-from polyarch.own_systems.feeds.kafka import Kafka
-from polyarch.own_systems.feeds.mongodb import MongoDb
-from polyarch.own_systems.feeds.redis import Redis
-from polyarch.own_systems.feeds.sql import Sql, Table
+from polyarch.own_systems.description.model import UNKNOWN_STORE
+from polyarch.own_systems.instruments.feeds.feed import (
+    WAITING,
+    Change,
+    Conflict,
+    Difference,
+    Feed,
+    Place,
+    Position,
+)
+from polyarch.own_systems.instruments.feeds.folders import index_of
+from polyarch.own_systems.instruments.feeds.history import NotRewound
+from polyarch.own_systems.products.catalogue.kafka.feed import Kafka
+from polyarch.own_systems.products.catalogue.mongodb.feed import MongoDb
+from polyarch.own_systems.products.catalogue.redis.feed import Redis
+from polyarch.own_systems.products.feeds.sql import Sql, Table
 from polyarch.own_systems.products.known import STORES
-from polyarch.own_systems.workload.statuses import words_of
+from polyarch.own_systems.requests.statuses import words_of
 from polyarch.runtimes.component import ComponentError
 
 T = TypeVar("T")

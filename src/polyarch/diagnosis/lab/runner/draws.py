@@ -8,8 +8,8 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from polyarch.core import Random
-from polyarch.own_systems.workload.templates import Template
-from polyarch.own_systems.workload.visits import Script, Step, label
+from polyarch.own_systems.requests.templates import Template
+from polyarch.own_systems.requests.visits import Script, Step, label
 
 _DRAWS, _MOST_DRAWS = 8, 50
 """Visits with random values, beyond one for each value of a list; and the most visits in all."""

@@ -13,7 +13,7 @@ from polyarch.diagnosis.lab.runner.recovery import KNOWN
 from polyarch.diagnosis.lab.runner.visits import LOOK, QUIET, Visitor
 from polyarch.diagnosis.lab.subject import awaited
 from polyarch.diagnosis.oracle.aims import Call
-from polyarch.own_systems.workload.job import is_expected
+from polyarch.own_systems.requests.job import is_expected
 from polyarch.runtimes.component import ComponentError
 from polyarch.runtimes.links.call_faults import Hit
 from polyarch.runtimes.links.protocols.names import may_write

@@ -22,10 +22,10 @@ from polyarch.diagnosis.oracle.usual.facts import UNIQUE, Place, place_of
 from polyarch.diagnosis.oracle.usual.requests import SAMPLES, Usual
 from polyarch.diagnosis.oracle.usual.sent import is_write
 from polyarch.diagnosis.oracle.usual.statements import numbered_alike
-from polyarch.own_systems.feeds.feed import WAITING, net
-from polyarch.own_systems.workload.job import is_confirmed
-from polyarch.own_systems.workload.templates import Template
-from polyarch.own_systems.workload.visits import Script, Step, label
+from polyarch.own_systems.instruments.feeds.feed import WAITING, net
+from polyarch.own_systems.requests.job import is_confirmed
+from polyarch.own_systems.requests.templates import Template
+from polyarch.own_systems.requests.visits import Script, Step, label
 from polyarch.runtimes.links.protocols.names import may_write
 
 IDLE, _DRAINING = 2.2, 60.0

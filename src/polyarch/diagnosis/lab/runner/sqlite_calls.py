@@ -15,7 +15,7 @@ from polyarch.diagnosis.lab.subject import Subject
 from polyarch.diagnosis.oracle.aims import SQLITE, Call
 from polyarch.diagnosis.oracle.observation import Timed
 from polyarch.diagnosis.oracle.usual.costs import service_of
-from polyarch.own_systems.transactions.records import Fault, Hold, Report, Strike, Transaction
+from polyarch.own_systems.instruments.transactions.records import Fault, Hold, Report, Strike, Transaction
 from polyarch.runtimes.links.call_faults import REQUEST, Action, Hit, Message, Orders, Point, Seen
 
 

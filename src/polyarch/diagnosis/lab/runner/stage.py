@@ -21,7 +21,7 @@ from polyarch.diagnosis.lab.subject import awaited
 from polyarch.diagnosis.oracle.aims import AT_A_CALL, HELD, KILLED, LATE, OF_THE_REQUEST, RACE, REFUSED, Call
 from polyarch.diagnosis.oracle.observation import Answer, Observation
 from polyarch.diagnosis.oracle.usual.statements import numbered_like, statement_of
-from polyarch.own_systems.workload.statuses import NO_VERDICT
+from polyarch.own_systems.requests.statuses import NO_VERDICT
 from polyarch.runtimes.links.call_faults import Hit
 
 _NEXT_FAULT = 16.0

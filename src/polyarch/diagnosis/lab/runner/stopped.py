@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Mapping
 
-from polyarch.own_systems.sandbox.interface import Sandbox
-from polyarch.own_systems.stand_ins.records import CURES, OutsideHost, attempts_in, stopped_since
+from polyarch.own_systems.description.outside import CURES, OutsideHost, attempts_in, stopped_since
+from polyarch.own_systems.instruments.interface import Sandbox
 from polyarch.own_systems.system import RunningProgram
 
 _MOST_NAMES = 3

@@ -23,12 +23,12 @@ from polyarch.diagnosis.lab.subject import awaited
 from polyarch.diagnosis.oracle.aims import Call
 from polyarch.diagnosis.oracle.observation import Answer, Context, Observation, Timed
 from polyarch.diagnosis.oracle.usual.costs import service_of
-from polyarch.own_systems.description import UNKNOWN_STORE
-from polyarch.own_systems.feeds.feed import net
-from polyarch.own_systems.invariants import once_in
-from polyarch.own_systems.sandbox.messages import CLIENT
-from polyarch.own_systems.workload.job import is_expected, names_of
-from polyarch.own_systems.workload.visits import Script
+from polyarch.own_systems.description.invariants import once_in
+from polyarch.own_systems.description.model import UNKNOWN_STORE
+from polyarch.own_systems.instruments.feeds.feed import net
+from polyarch.own_systems.instruments.messages import CLIENT
+from polyarch.own_systems.requests.job import is_expected, names_of
+from polyarch.own_systems.requests.visits import Script
 from polyarch.runtimes.component import ComponentError
 from polyarch.runtimes.links.call_faults import Action, Hit, Message, Orders, Point
 

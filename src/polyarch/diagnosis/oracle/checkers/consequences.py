@@ -10,8 +10,8 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from polyarch.core.outcomes import Done
-from polyarch.own_systems.workload.job import Audit, is_confirmed, write_of
-from polyarch.own_systems.workload.user import KEPT
+from polyarch.own_systems.requests.job import Audit, is_confirmed, write_of
+from polyarch.own_systems.requests.user import KEPT
 
 Fields = dict[str, Any]
 

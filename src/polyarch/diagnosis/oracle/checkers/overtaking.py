@@ -14,7 +14,7 @@ from polyarch.diagnosis.oracle.checkers.sequences import Edit, Row, row_of
 from polyarch.diagnosis.oracle.observation import Observation
 from polyarch.diagnosis.oracle.usual.facts import Kind, Place, place_of
 from polyarch.diagnosis.oracle.usual.requests import Usual
-from polyarch.own_systems.feeds.feed import Change
+from polyarch.own_systems.instruments.feeds.feed import Change
 
 EXISTS = "(exists)"
 """In place of a column: whether there is such a row at all."""

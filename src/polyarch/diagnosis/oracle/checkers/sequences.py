@@ -14,8 +14,8 @@ from typing import Any, NamedTuple
 from polyarch.diagnosis.oracle.observation import Observation
 from polyarch.diagnosis.oracle.usual.facts import Kind, Place, place_of
 from polyarch.diagnosis.oracle.usual.requests import Usual
-from polyarch.own_systems.feeds.feed import Change
-from polyarch.own_systems.workload.markup import Tag, tags_of
+from polyarch.own_systems.instruments.feeds.feed import Change
+from polyarch.own_systems.requests.markup import Tag, tags_of
 
 Row = tuple[str, str, str]
 """A store, a table and a key."""

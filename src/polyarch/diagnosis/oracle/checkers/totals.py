@@ -12,7 +12,7 @@ from polyarch.diagnosis.oracle.observation import Observation
 from polyarch.diagnosis.oracle.usual.facts import KEY, TIME, UNIQUE, Fact, Kind, facts_of
 from polyarch.diagnosis.oracle.usual.requests import Usual
 from polyarch.diagnosis.oracle.usual.sent import as_changes, recognises_repeats
-from polyarch.own_systems.feeds.feed import Change, net
+from polyarch.own_systems.instruments.feeds.feed import Change, net
 
 
 class Total(NamedTuple):

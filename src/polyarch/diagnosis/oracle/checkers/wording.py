@@ -7,7 +7,7 @@ import re
 from polyarch.core.redaction import redacted_data, redacted_field
 from polyarch.diagnosis.oracle.key_names import queue_name
 from polyarch.diagnosis.oracle.usual.facts import TIME, Cells, Kind, Value
-from polyarch.own_systems.feeds.feed import LIFETIME
+from polyarch.own_systems.instruments.feeds.feed import LIFETIME
 from polyarch.runtimes.links.protocols.names import MAIL
 
 _WORD = re.compile(r"[^\W\d](?:[^\W\d]|[ -]){0,23}")

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from msgspec.structs import replace
 
 from polyarch.diagnosis.oracle.usual.facts import UNIQUE
-from polyarch.own_systems.feeds.feed import Change
+from polyarch.own_systems.instruments.feeds.feed import Change
 from polyarch.runtimes.links.call_faults import ANY_REPLY, REQUEST, Message, Point
 
 _SIZES = 3

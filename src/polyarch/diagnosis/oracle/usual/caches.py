@@ -11,7 +11,7 @@ from typing import NamedTuple
 from polyarch.diagnosis.oracle.observation import Observation
 from polyarch.diagnosis.oracle.usual.facts import Place, place_of
 from polyarch.diagnosis.oracle.usual.sent import is_write
-from polyarch.own_systems.feeds.feed import LIFETIME
+from polyarch.own_systems.instruments.feeds.feed import LIFETIME
 
 
 class Use(NamedTuple):

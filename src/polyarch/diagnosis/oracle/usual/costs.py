@@ -14,7 +14,7 @@ from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 
 from polyarch.core.records import Record
-from polyarch.own_systems.sandbox.messages import CLIENT
+from polyarch.own_systems.instruments.messages import CLIENT
 from polyarch.runtimes.links.ledger import Exchange
 from polyarch.runtimes.links.protocols.private import without_private
 

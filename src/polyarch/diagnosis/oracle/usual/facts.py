@@ -18,7 +18,7 @@ from typing import Any, Literal, NamedTuple
 from polyarch.diagnosis.oracle import hints
 from polyarch.diagnosis.oracle.aims import SQLITE, Call
 from polyarch.diagnosis.oracle.usual.recent import Recent
-from polyarch.own_systems.feeds.feed import Change, net
+from polyarch.own_systems.instruments.feeds.feed import Change, net
 from polyarch.runtimes.links.protocols.names import without_values
 
 MARK, TIME, KEY = "{unique}", "a time", "(key)"

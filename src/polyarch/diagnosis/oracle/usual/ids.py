@@ -12,7 +12,7 @@ from polyarch.diagnosis.oracle.observation import Observation
 from polyarch.diagnosis.oracle.usual.effects import Effect, Pattern
 from polyarch.diagnosis.oracle.usual.facts import Fact, Kind, Place, Value, place_of
 from polyarch.diagnosis.oracle.usual.row_index import RowIndex
-from polyarch.own_systems.feeds.feed import Change, net
+from polyarch.own_systems.instruments.feeds.feed import Change, net
 
 _NUMBER = re.compile(r"(\d+)")
 _FEW = 8

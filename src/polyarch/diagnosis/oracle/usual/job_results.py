@@ -6,7 +6,7 @@ import json
 from collections.abc import Iterable, Sequence
 
 from polyarch.diagnosis.oracle.usual.facts import Fact, Place, place_of
-from polyarch.own_systems.feeds.feed import RESULT, Change
+from polyarch.own_systems.instruments.feeds.feed import RESULT, Change
 
 _COLUMNS = {"task_id", "status", "result", "date_done", "traceback"}
 """Those of Celery's result backends for SQLAlchemy and Django."""

@@ -9,8 +9,8 @@ from collections.abc import Collection, Iterable, Sequence
 
 from polyarch.core.records import Record
 from polyarch.diagnosis.oracle.usual.costs import service_of
-from polyarch.own_systems.sandbox.messages import CLIENT
-from polyarch.own_systems.sandbox.operations import Connection
+from polyarch.own_systems.instruments.messages import CLIENT
+from polyarch.own_systems.instruments.operations import Connection
 from polyarch.runtimes.links.ledger import Exchange
 
 Call = tuple[str, str, str]

@@ -20,7 +20,7 @@ from polyarch.diagnosis.oracle.usual.ids import renumbered
 from polyarch.diagnosis.oracle.usual.job_results import result_tables, without_results
 from polyarch.diagnosis.oracle.usual.recent import Recent
 from polyarch.diagnosis.oracle.usual.sent import APPENDS, PUBLISHES, as_changes, is_write, verb_of
-from polyarch.own_systems.feeds.feed import FAILED, LIFETIME, RESULT, WAITING
+from polyarch.own_systems.instruments.feeds.feed import FAILED, LIFETIME, RESULT, WAITING
 from polyarch.runtimes.links.protocols.names import DELIVERY, ENQUEUE, FINISH, MAIL, may_write
 
 SAMPLES = 3

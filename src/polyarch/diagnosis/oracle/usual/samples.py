@@ -10,7 +10,7 @@ from typing import NamedTuple
 from polyarch.core import Done
 from polyarch.diagnosis.oracle.observation import Observation
 from polyarch.diagnosis.oracle.usual.reach import Reach
-from polyarch.own_systems.sandbox.messages import CLIENT
+from polyarch.own_systems.instruments.messages import CLIENT
 from polyarch.runtimes.links.ledger import Exchange
 
 

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from polyarch.diagnosis.oracle.aims import Call
 from polyarch.diagnosis.oracle.observation import Http, Timed
-from polyarch.own_systems.feeds.feed import Change
+from polyarch.own_systems.instruments.feeds.feed import Change
 from polyarch.runtimes.links.protocols.names import ENQUEUE, may_write
 
 PUBLISHES = ("basic.publish", "PUBLISH", "SPUBLISH", "PUB", "HPUB", "Produce", ENQUEUE)

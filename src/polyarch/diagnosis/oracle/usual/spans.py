@@ -14,7 +14,7 @@ from polyarch.diagnosis.oracle.usual.costs import parents_of, service_of
 from polyarch.diagnosis.oracle.usual.reach import Reach
 from polyarch.diagnosis.oracle.usual.samples import Sample, samples_in
 from polyarch.experiment.results.profile import Learned, Span
-from polyarch.own_systems.sandbox.messages import CLIENT
+from polyarch.own_systems.instruments.messages import CLIENT
 from polyarch.runtimes.links.ledger import Exchange
 from polyarch.runtimes.links.protocols.names import OPAQUE, may_write
 

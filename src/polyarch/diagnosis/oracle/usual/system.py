@@ -14,7 +14,7 @@ from polyarch.diagnosis.oracle.usual.costs import RequestCost, cost_of
 from polyarch.diagnosis.oracle.usual.reach import Asked, Proof, Reach
 from polyarch.diagnosis.oracle.usual.samples import samples_in
 from polyarch.experiment.trial.aggregate import never_done
-from polyarch.own_systems.workload.job import refusal
+from polyarch.own_systems.requests.job import refusal
 
 SHAKY = 0.2
 """The share of failures in the steady load that would hide the effects of faults."""

@@ -9,7 +9,7 @@ from collections.abc import Collection, Mapping, Sequence
 
 from polyarch.diagnosis.oracle.parts import Parts
 from polyarch.diagnosis.oracle.usual.reach import Reach
-from polyarch.own_systems.description import Service
+from polyarch.own_systems.description.model import Service
 from polyarch.own_systems.products.known import STORES
 
 

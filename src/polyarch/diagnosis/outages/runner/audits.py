@@ -16,7 +16,7 @@ from polyarch.diagnosis.outages.runner.caches import forget_refilled
 from polyarch.diagnosis.outages.runner.late_work import IN_VAIN, LateWork
 from polyarch.diagnosis.outages.traffic import Traffic
 from polyarch.experiment.trial.trial import Trial
-from polyarch.own_systems.workload.job import Audit, is_confirmed
+from polyarch.own_systems.requests.job import Audit, is_confirmed
 from polyarch.runtimes.base import SessionError
 
 

@@ -19,8 +19,8 @@ from polyarch.diagnosis.outages.runner.undisturbed import Observer
 from polyarch.diagnosis.outages.traffic import Traffic
 from polyarch.experiment.load.generator import Load, LoadResult
 from polyarch.experiment.trial.trial import Trial
-from polyarch.own_systems.workload.statuses import NO_VERDICT
-from polyarch.own_systems.workload.visits import Script, label
+from polyarch.own_systems.requests.statuses import NO_VERDICT
+from polyarch.own_systems.requests.visits import Script, label
 
 _ONE_BY_ONE, _FIRST_FIGURES = 1.5, 3.0
 """Seconds in which requests are sent one at a time, for each kind of request and for all together."""

@@ -19,8 +19,8 @@ from polyarch.diagnosis.oracle.ways import BACKLOG, DEPLOY, IDLE_RESTART, LATE_S
 from polyarch.diagnosis.outages.downtimes import Acted, Downtime, Event, Target
 from polyarch.diagnosis.outages.runner.probes import Probe, prepared
 from polyarch.diagnosis.outages.runner.steady import SteadyLoad
-from polyarch.own_systems.sandbox.messages import CLIENT
-from polyarch.own_systems.workload.statuses import words_of
+from polyarch.own_systems.instruments.messages import CLIENT
+from polyarch.own_systems.requests.statuses import words_of
 from polyarch.runtimes.component import ComponentError
 
 _SLOWED, _SLOWED_FOR = 0.8, 1.5

@@ -15,7 +15,7 @@ from polyarch.diagnosis.outages.downtimes import Acted, Target, Waiting
 from polyarch.diagnosis.outages.runner.probes import prepared, shielded
 from polyarch.diagnosis.outages.runner.steady import SteadyLoad
 from polyarch.diagnosis.outages.runner.timeouts import Stopwatch
-from polyarch.own_systems.workload.statuses import CONNECTIONS
+from polyarch.own_systems.requests.statuses import CONNECTIONS
 
 _UNMEASURED = 5.0
 """Seconds for which a fault stays while requests wait, if their timeouts are not known."""

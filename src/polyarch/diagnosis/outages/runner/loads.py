@@ -21,7 +21,7 @@ from polyarch.diagnosis.oracle.usual.effects import Pattern
 from polyarch.diagnosis.oracle.usual.facts import place_of
 from polyarch.diagnosis.oracle.usual.requests import Usual
 from polyarch.diagnosis.outages.runner.late_work import IN_VAIN, LateWork
-from polyarch.own_systems.feeds.feed import net
+from polyarch.own_systems.instruments.feeds.feed import net
 
 
 class Loads:

@@ -23,8 +23,8 @@ from polyarch.diagnosis.outages.runner.holding import brief_fault, lasting_fault
 from polyarch.diagnosis.outages.runner.loads import Loads
 from polyarch.diagnosis.outages.runner.schedules import scheduled_faults
 from polyarch.diagnosis.outages.runner.steady import Action, SteadyLoad
-from polyarch.own_systems.sandbox.messages import CLIENT
-from polyarch.own_systems.workload.visits import Script, label
+from polyarch.own_systems.instruments.messages import CLIENT
+from polyarch.own_systems.requests.visits import Script, label
 
 _CONTROL = 3.0
 """Seconds of load without any fault."""

@@ -28,9 +28,9 @@ from polyarch.diagnosis.oracle.ways import POWER, WAYS, kills
 from polyarch.diagnosis.outages.downtimes import Acted, Aftermath, Downtime, Situation, Target, view_of
 from polyarch.experiment.probes.outage import Repair, break_process, healing
 from polyarch.experiment.trial.trial import Trial
-from polyarch.own_systems.description import members_with
+from polyarch.own_systems.description.model import members_with
+from polyarch.own_systems.instruments.messages import Ended, PowerCut
 from polyarch.own_systems.products.product import Contents
-from polyarch.own_systems.sandbox.messages import Ended, PowerCut
 from polyarch.runtimes.component import ComponentError
 from polyarch.runtimes.faults import spec
 from polyarch.runtimes.links.ledger import Exchange

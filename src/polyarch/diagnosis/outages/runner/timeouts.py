@@ -16,8 +16,8 @@ from polyarch.diagnosis.oracle.outages import Wait
 from polyarch.diagnosis.oracle.usual.costs import service_of
 from polyarch.diagnosis.oracle.usual.reach import Call, Reach, call_of
 from polyarch.diagnosis.outages.runner.probes import Probe
-from polyarch.own_systems.sandbox.messages import CLIENT
-from polyarch.own_systems.sandbox.operations import Connection
+from polyarch.own_systems.instruments.messages import CLIENT
+from polyarch.own_systems.instruments.operations import Connection
 from polyarch.runtimes.links.ledger import Exchange
 
 _LOOK, _APART, _HANDED_ON = 0.03, 0.3, 1.5

@@ -19,8 +19,8 @@ from polyarch.diagnosis.oracle.observation import Observation
 from polyarch.diagnosis.oracle.usual.costs import service_of
 from polyarch.diagnosis.oracle.usual.topology import most_alike
 from polyarch.experiment.trial.trial import Trial
-from polyarch.own_systems.sandbox.messages import CLIENT
-from polyarch.own_systems.workload.visits import USERS, Script
+from polyarch.own_systems.instruments.messages import CLIENT
+from polyarch.own_systems.requests.visits import USERS, Script
 from polyarch.runtimes.links.call_faults import Orders
 from polyarch.runtimes.links.ledger import Exchange
 

@@ -7,7 +7,7 @@ from polyarch.core.control import Experimenter
 from polyarch.diagnosis.lab.load.users import Scripted
 from polyarch.diagnosis.oracle.usual.costs import service_of
 from polyarch.diagnosis.outages.runner.steady import SteadyLoad
-from polyarch.own_systems.workload.job import is_confirmed
+from polyarch.own_systems.requests.job import is_confirmed
 
 
 async def needs_no_workers(x: Experimenter, load: SteadyLoad, users: Scripted) -> bool:

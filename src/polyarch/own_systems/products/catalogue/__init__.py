@@ -1,1 +1,1 @@
-"""One module for each product.  All are imported together, so they import client libraries only on use."""
+"""One module or package for each product.  All are imported together, so they import clients only on use."""

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
-from polyarch.own_systems.products import short_name
+from polyarch.own_systems.description.images import short_name
 from polyarch.own_systems.products.configuration import Account
 from polyarch.own_systems.products.documents import Document, DocumentStore, Listed, reader
 from polyarch.own_systems.products.greetings import HTTP, Greeting

@@ -11,11 +11,11 @@ import threading
 import time
 from collections.abc import Collection, Iterator, Mapping
 
-from polyarch.own_systems.sandbox.messages import PowerCut
+from polyarch.own_systems.instruments.messages import PowerCut
+from polyarch.own_systems.sandbox.local.processes import Instance
 from polyarch.own_systems.sandbox.power import syncs
 from polyarch.own_systems.sandbox.power.folders import Folder, found_at, mounted_folders
 from polyarch.own_systems.sandbox.power.snapshots import Key, Snapshot, Snapshots, key_of
-from polyarch.own_systems.sandbox.processes import Instance
 from polyarch.runtimes.supervise import kernel
 from polyarch.runtimes.supervise.janitor import descendants
 from polyarch.runtimes.supervise.seccomp import NAMING, Call

@@ -25,8 +25,8 @@ from polyarch.diagnosis.lab.instances.steps import BOTH, Attach, Detach, Operate
 from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.outages import counted
-from polyarch.own_systems.attachments.database import POSTGRESQL
-from polyarch.own_systems.attachments.pair import DETECTION, Pair
+from polyarch.own_systems.products.attachments.database import POSTGRESQL
+from polyarch.own_systems.products.attachments.pair import DETECTION, Pair
 
 Fault = Callable[[Pair], Awaitable[None]]
 PATIENCE = 15.0

@@ -21,8 +21,8 @@ from polyarch.diagnosis.lab.instances.steps import Attach, Detach, NoStart, Rest
 from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.outages import counted
-from polyarch.own_systems.attachments.pooler import Mode, about_prepared_statements
-from polyarch.own_systems.attachments.session_state import Feature, SessionState
+from polyarch.own_systems.products.catalogue.postgresql.pooler import Mode, about_prepared_statements
+from polyarch.own_systems.products.catalogue.postgresql.session_state import Feature, SessionState
 
 _WORDS: dict[Feature, tuple[str, str]] = {
     "setting": (

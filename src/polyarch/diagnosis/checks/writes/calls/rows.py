@@ -11,7 +11,7 @@ from polyarch.diagnosis.oracle.checkers.differences import Item
 from polyarch.diagnosis.oracle.checkers.wording import name_of, shown
 from polyarch.diagnosis.oracle.key_names import queue_name
 from polyarch.diagnosis.oracle.usual.facts import place_of
-from polyarch.own_systems.feeds.feed import Change, net
+from polyarch.own_systems.instruments.feeds.feed import Change, net
 
 _TABLES, _ROWS, _COLUMNS = 4, 3, 6
 """Enough to recognise the damage, and few enough for one screen."""

@@ -1,0 +1,1 @@
+"""Makes a journey: by ``recording`` what people do, or by ``exploring`` the application."""
