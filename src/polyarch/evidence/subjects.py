@@ -69,7 +69,7 @@ _INDISPENSABLE = Shown(
     saturate=False,
 )
 _DESIGNS = (
-    "A server must not stop while one request waits: at 800 requests a second, p90 latency is {latency p90} "
+    "A server must not stop while one request waits: at 600 requests a second, p90 latency is {latency p90} "
     "with one blocking thread, {2.latency p90} with a pool of threads, and {3.latency p90} with a "
     "finite-state machine (an event loop)."
 )

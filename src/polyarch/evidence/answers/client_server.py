@@ -9,9 +9,9 @@ from polyarch.evidence.answers.spec import ATTACK, FILES, Shown
 SERVERS = (
     Shown(
         "At which load do users have to wait?  Every tenth request waits 10 ms for a disk",
-        "compute", "single_threaded,thread_per_connection,thread_pool,event_loop", "rate=100,400,800",
-        ("latency p90", "refused_share"), {"duration": "12"},
-        says="At 800 requests a second, p90 latency is {latency p90} with one thread, {2.latency p90} with "
+        "compute", "single_threaded,thread_per_connection,thread_pool,event_loop", "rate=100,400,600",
+        ("latency p90", "refused_share"), {"duration": "9"},
+        says="At 600 requests a second, p90 latency is {latency p90} with one thread, {2.latency p90} with "
         "a pool, and {3.latency p90} with an event loop.",
     ),
     Shown(
@@ -66,7 +66,7 @@ _BYTES_SAY = {
 ANSWERS: dict[str, Sequence[Shown]] = {
     "single_threaded": (
         SERVERS[0].saying(
-            "While one request waits for a disk, all others wait too: at 800 requests a second it refuses "
+            "While one request waits for a disk, all others wait too: at 600 requests a second it refuses "
             "{refused_share} of them, and p90 latency is {latency p90}, against {3.latency p90} for an "
             "event loop."
         ),

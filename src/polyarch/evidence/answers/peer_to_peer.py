@@ -234,7 +234,7 @@ ANSWERS: dict[str, Sequence[Shown]] = {
             "The peers' values lie between 0 and 100: how do lost messages affect the estimated mean?",
             "aggregate", "averaging",
             "fault=loss:1%@0-9,loss:10%@0-9,loss:50%@0-9", ("error",),
-            {"nodes": "64", "duration": "9", "changes": "0", "rounds": "15"}, "{} of the messages lost",
+            {"duration": "9", "changes": "0", "rate": "5", "rounds": "99"}, "{} of the messages lost",
             says="Lost messages falsify the result: on a scale of 100, the estimated mean is off by "
             "{error} if half of them are lost.",
         ),
