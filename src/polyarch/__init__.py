@@ -57,6 +57,7 @@ if TYPE_CHECKING:
         verify,
     )
     from polyarch.core import (
+        VITAL,
         Architecture,
         Asker,
         BadArguments,
@@ -103,6 +104,7 @@ if TYPE_CHECKING:
         Timeout,
         Timer,
         TooLarge,
+        Tradeoff,
         UnknownMethod,
         Unreachable,
         Verdict,
@@ -124,6 +126,7 @@ if TYPE_CHECKING:
     )  # fmt: skip
 
 __all__ = [
+    "VITAL",
     "Architecture",
     "Asker",
     "BadArguments",
@@ -183,6 +186,7 @@ __all__ = [
     "Timer",
     "TooLarge",
     "Traced",
+    "Tradeoff",
     "Transparency",
     "UnknownMethod",
     "Unreachable",

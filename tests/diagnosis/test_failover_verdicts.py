@@ -18,6 +18,7 @@ class Failures(PaperMoves):
     def __init__(self, lines="POST /a, GET /a, POST /a, GET /a", *, pair=None, **ends):
         self.ends, self.orders = {name: said.split() for name, said in ends.items()}, []
         usual = {"product": "MySQL", "others": (), "connections": 1, "has_followed": True, **(pair or {})}
+        usual.setdefault("standby", SimpleNamespace(exempt_accounts=list))
         self.pair = SimpleNamespace(
             store="db", catch_up=int, pause="pause", lost=lambda: int(self.end == "lost"), **usual
         )

@@ -79,7 +79,9 @@ def run_(
         bool,
         Option(help="Watch the run in a browser, and click to inject faults.", negative=()),
     ] = False,
-    browser: Annotated[bool, Option(help="With --view: open the page in a browser, if there is one.")] = True,
+    no_browser: Annotated[
+        bool, Option(help="With --view: only print the page's address, and open no browser.", negative=())
+    ] = False,
     ask: Annotated[
         tuple[str, ...],
         Option(
@@ -137,7 +139,7 @@ def run_(
             if given:
                 raise BadUse(f"--{name.replace('_', '-')} cannot be combined with --serve")
         return serving.serve(architecture, job, vars(load), parameters, port, json)
-    if not browser and not view:
+    if no_browser and not view:
         raise BadUse("--no-browser requires --view")
     if port:
         raise BadUse("--port requires --serve")
@@ -161,7 +163,7 @@ def run_(
             **vars(load),
             "expect": expect,
             "record": record,
-            "view": view and partial(show_address, browser=browser),
+            "view": view and partial(show_address, browser=not no_browser),
             "quick": quick,
             **vars(examination),
         },

@@ -116,7 +116,7 @@ def test_no_real_process_gets_a_signal(here):
             "os.kill(-1, 0)",
         ]
         assert attempt(here, "signals", lines) == ([errno.ESRCH] * len(lines), set())
-        assert attempt(here, "files", lines[:1], allow=("files",))[0] == [errno.ESRCH]
+        assert attempt(here, "only-files", lines[:1], allow=("files",))[0] == [errno.ESRCH]
         assert server.poll() is None
         assert attempt(here, "processes", lines[:1], allow=("processes",))[0] == [0]
 
