@@ -5,9 +5,11 @@ import re
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
+UPGRADE_STEPS = ROOT / "docs/reference/early-releases.md"
+"""Like the changelog, it names what is gone."""
 MANUAL = [
     ROOT / "README.md",
-    *(ROOT / "docs").rglob("*.md"),
+    *(page for page in (ROOT / "docs").rglob("*.md") if page != UPGRADE_STEPS),
     *(ROOT / "examples").rglob("*.py"),
     *(ROOT / "src/polyarch/catalogue/course").glob("*.md"),
     *(ROOT / "src/polyarch/catalogue/course").glob("*.py"),
