@@ -209,6 +209,7 @@ def test_a_double_click_kills_once_and_the_space_bar_pauses_afterwards(browser):
         page.locator(".node").select_option(label="peer-3")
         button(page, "Kill").dblclick()
         page.locator(".happened", has_text="notices that peer-3 is gone").wait_for()
+        page.locator(".advice", has_text="so it goes on around peer-3").wait_for()
         page.keyboard.press(" ")
         button(page, "Resume").wait_for()
         assert re.search(r"crash:peer-3@[\d.]+ --nodes 24 --k 3", page.locator(".command").text_content())

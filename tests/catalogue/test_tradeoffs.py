@@ -9,10 +9,12 @@ from polyarch.evidence.sentences import table_of
 from polyarch.experiment import catalogue
 from polyarch.experiment.recording.format import load_recording
 from polyarch.experiment.settings.options import Conditions
+from polyarch.report.tradeoffs import claim
 from polyarch.report.view.telling import tell
 
 NAMES = list(catalogue.architectures())
 CLEAR = 1.05
+ALWAYS = ("kademlia", "map_reduce", "token_ring", "two_phase_commit")
 
 
 def test_each_architecture_declares_its_own():
@@ -20,28 +22,27 @@ def test_each_architecture_declares_its_own():
         tradeoff = vars(kind)["tradeoff"]
         assert len(tradeoff.figures) + bool(tradeoff.unmeasured) == 2
         assert tradeoff.events
+        assert tradeoff.aftermath.endswith(".")
+        assert "figure for" not in claim(tradeoff), "report/tradeoffs.py has no words for one of its figures"
 
 
 @pytest.mark.parametrize(
     "name",
-    [
-        name if name in ("kademlia", "map_reduce") else pytest.param(name, marks=pytest.mark.slow)
-        for name in NAMES
-    ],
+    [name if name in ALWAYS else pytest.param(name, marks=pytest.mark.slow) for name in NAMES],
 )
 def test_a_death_in_its_scene_gives_the_declared_events(name, tmp_path):
     tradeoff, file = catalogue.architecture(name).tradeoff, tmp_path / "run.json"
     load, parameters = staged(name, None, Conditions(), {})
     assert {*parameters, *(one for one in ("rate", "clients") if getattr(load, one))} == {*tradeoff.scene}
     options = {"rate": load.rate, "clients": load.clients, **parameters}
-    pa.run(
-        name,
-        on="sim",
-        duration=30 if name == "swarm" else 10,
-        faults=f"crash:{tradeoff.kill}@2",
-        record=file,
-        **options,
-    )
+    options |= {"on": "sim", "duration": 30 if name == "swarm" else 10, "record": file}
+    victim, at = tradeoff.kill, 2
+    if tradeoff.when:  # wait for that moment, as the page advises
+        pa.run(name, **options)
+        pictures = load_recording(file).runs[0].pictures
+        first = next(one for one in pictures.changes if one.at >= 2e6 and one.picture.role == tradeoff.when)
+        victim, at = pictures.nodes[first.node] if victim == tradeoff.when else victim, (first.at + 2) / 1e6
+    pa.run(name, faults=f"crash:{victim}@{at}", **options)
     lines = [line.text for line in tell(load_recording(file).runs[0]).happened if line.at >= 2e6]
     assert [event for event in tradeoff.events if not any(event in line for line in lines)] == [], lines
 
@@ -92,7 +93,7 @@ def test_a_comparison_names_the_price_of_its_winner():
 
 def test_a_scaling_leads_to_the_figures_that_throughput_does_not_show():
     found = pa.scale("ring_overlay", nodes=[2, 3, 4], rounds=1, clients=2, duration=0.05, workers=1)
-    assert "worse on hops per lookup" in " ".join(found.text().split())
+    assert "but needs more hops per lookup" in " ".join(found.text().split())
     assert found.tradeoff_command.startswith("polyarch compare lookup ring_overlay ")
     assert found.tradeoff_command.endswith(" --vary nodes=2,3,4 --no-saturate")
     out = pa.compare("lookup", "ring_overlay", vary="nodes=4,8", **QUICK).text()

@@ -46,9 +46,15 @@ export class Inspector {
     });
     const facts = view.node < 0 ? [] : this.#facts();
     refill(this.find("state"), facts, () => facts.flatMap(([name, value]) => [element("dt", name), element("dd", value)]));
-    const events = view.node < 0 ? [] : this.page.model.nodes.list[view.node].events.filter(({ at }) => at <= view.at).slice(-EVENTS).reverse();
+    const events = view.node < 0 ? [] : this.page.model.nodes.list[view.node].events.filter(({ at }) => at <= view.at).slice(-EVENTS).reverse().map((event) => this.#renamed(event));
     refill(this.find("own-events"), events, () => events.map(timedLine));
     this.#path();
+  }
+
+  /** An event in which the only process of a role has the name that the picture gives it. */
+  #renamed(event) {
+    const { roles } = this.page.model;
+    return { ...event, text: event.text.replace(/(\S+)-0\b/g, (name, role) => (roles.get(role) === 1 ? role : name)) };
   }
 
   #facts() {
@@ -59,14 +65,14 @@ export class Inspector {
       return names.slice(0, NAMES).join(", ") + (names.length > NAMES ? ` and ${names.length - NAMES} more` : "") || "none";
     };
     const down = { crash: "dead; this was its last state", pause: "paused" }[nodes.state(node, at)];
-    const percent = (turn) => `${(100 * turn).toFixed(1)} %`;
+    const degrees = (turn) => `${Math.round(360 * turn)}°`, share = ([from, to]) => (100 * ((to - from + 1) % 1 || 1)).toFixed(1);
     const applies = ([name, to]) => name !== role || to.length > 0; // a leader does not lack a leader
     const facts = [
       ["status", down ?? (model.leader(at) === node && !role ? "running, and leads" : "running")],
       role && ["role", role],
       group && ["in", group],
       ...Object.entries(state),
-      owns && ["owns", `${percent(owns[0])} to ${percent(owns[1])} of the ring`],
+      owns && ["owns", `${share(owns)} % of the keys: the arc from ${degrees(owns[0])} to ${degrees(owns[1])}`],
       ...[...Object.entries(links), ...Object.entries(knows)].filter(applies).map(([name, to]) => [name, listed(to)]),
       cells?.values.length && [cells.name, cells.values.map((value) => (value === true ? "■" : value === false ? "□" : `${value} `)).join("")],
     ];

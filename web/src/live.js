@@ -81,9 +81,11 @@ class LivePage extends RunPage {
   }
 
   /** Show the state of the run, so that the controls have its values even after a reload. */
-  #status({ now, told, totals, command, rate, load, speed, pace, problem, ordered }) {
+  #status({ now, told, totals, command, rate, load, speed, pace, problem, ordered, advice }) {
     for (const total of totals) this.throughput.add(...total);
     if (told) this.#tell(told);
+    if (advice != null && advice !== this.advice) this.find("advice").textContent = this.advice = advice;
+    this.#showLag(now, speed);
     if (command !== this.command) showCommand(this.find("command"), (this.command = command));
     this.find("problem").textContent = problem;
     this.find("time").hidden = speed == null;
@@ -108,6 +110,15 @@ class LivePage extends RunPage {
     if (!refill(list, happened, () => happened.map(timedLine))) return;
     if (focused) list.querySelector(`[data-at="${focused}"]`)?.focus({ preventScroll: true });
     if (atTheEnd && this.present) list.scrollTop = list.scrollHeight;
+  }
+
+  /** Say so if the simulation has not kept up with its speed during the last two seconds. */
+  #showLag(now, speed) {
+    const real = performance.now(), since = this.timed;
+    if (since && since.speed === speed && real - since.real < 2000) return;
+    const share = speed && since?.speed === speed ? (now - since.now) / (1000 * speed * (real - since.real)) : 1;
+    this.find("behind").textContent = share < 0.8 ? `(the simulation reaches only ${Math.round(100 * share)} % of this speed)` : "";
+    this.timed = { now, real, speed };
   }
 
   #showLoad(rate) {

@@ -125,7 +125,7 @@ export class Model {
   /** A message in words. */
   says(i) {
     const name = this.names[this.name[i]], text = this.texts[this.text[i]];
-    if (this.kind[i] === ANSWER) return `${name} = ${text}`;
+    if (this.kind[i] === ANSWER) return text === "none" ? `the reply to ${name}(), without a value` : `${name} = ${text}`;
     if (this.kind[i] === FAILURE) return `${name} failed: ${text}`;
     return name === "http" ? text : `${name}(${text})`;
   }

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
+from polyarch.experiment import catalogue
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.load.generator import USUAL
 from polyarch.experiment.recording.format import Recording, Run, command_line
@@ -52,16 +53,33 @@ def staged(
 
 
 def _lesson(q: Question) -> str:
-    """What an architecture is, and what to try."""
+    """What an architecture is, and how it compares with its rival."""
     tradeoff = q.architecture.tradeoff
     if tradeoff is None:
         return ""
-    summary = " ".join((inspect.getdoc(type(q.architecture)) or "").partition("\n\n")[0].split())
-    processes = q.architecture.system().processes()
-    names = {one.name: one.name if one.role.count > 1 else one.role.name for one in processes}
-    victim = {**names, "leader": "the leader"}.get(tradeoff.kill, "a node")
-    is_usual = type(q.job) is resolve.job_of(type(q.architecture)).kind
-    return " ".join(filter(None, [summary, claim(tradeoff) * is_usual, f"Select {victim}, and kill it."]))
+    compared = claim(tradeoff, rival=_rival(q, tradeoff.against)) if _has_usual_job(q) else ""
+    return f"{_summary(type(q.architecture))} {compared}".strip()
+
+
+def _summary(kind: type) -> str:
+    return " ".join((inspect.getdoc(kind) or "").partition("\n\n")[0].split())
+
+
+def _has_usual_job(q: Question) -> bool:
+    return type(q.job) is resolve.job_of(type(q.architecture)).kind
+
+
+def _rival(q: Question, against: str) -> str:
+    """The name of a rival, with an explanation."""
+    name, *settings = against.split(":")
+    kind = catalogue.architectures().get(name)
+    if kind is None:
+        return against
+    if kind is type(q.architecture):
+        options = " ".join(f"--{setting.replace('=', ' ')}" for setting in settings)
+        return f"the same architecture with {options}"
+    summary = _summary(kind).removesuffix(".")
+    return f"{against} (“{summary}”)"
 
 
 @dataclasses.dataclass
@@ -77,6 +95,7 @@ class Recorded:
         self, q: Question, conditions: Conditions, parameters: Mapping[str, Any], tell: Callable[[str], None]
     ) -> None:
         """Serve a page for the run, and pass its address to a callback."""
+        from polyarch.report.view.guide import Guide
         from polyarch.report.view.live import LivePage
 
         def again(**changed: Any) -> str:
@@ -89,8 +108,12 @@ class Recorded:
         q.recording = self.runs.append
         if conditions.duration is None:
             q.duration = LONGEST
+        guide = None
+        if tradeoff := q.architecture.tradeoff:
+            is_staged = all(tradeoff.scene.get(name) == value for name, value in parameters.items())
+            guide = Guide(tradeoff, explains=is_staged and _has_usual_job(q) and ":" not in q.called)
         self.page = LivePage(
-            again, q.job.expected_refusals, lesson=_lesson(q), headline=q.job.headline,
+            again, q.job.expected_refusals, lesson=_lesson(q), guide=guide, headline=q.job.headline,
             locate=q.architecture.locate, architecture=q.called, job=type(q.job).name, runtime=q.runtime,
             seed=q.seed, parameters={**q.architecture.values, **q.job.values},
         )  # fmt: skip

@@ -29,6 +29,16 @@ _FILLERS = _ARTICLES | {
     "architectures", "system", "systems", "network", "networks", "algorithm", "protocol", "theorem",
 }  # fmt: skip
 _NEGATIONS = frozenset({"no", "non", "not", "without"})
+_PARAPHRASES = {
+    "quorum": (
+        "old value", "old data", "stale", "outdated value", "out of date", "own write", "your writes",
+        "latest write", "replicas disagree", "replication lag",
+    ),
+    "primary_backup": ("old value", "stale", "own write", "lose a write", "lost write", "two leaders"),
+    "two_phase_commit": ("in doubt", "voted yes", "all or nothing"),
+    "logical_clocks": ("happened before", "order of events"),
+}  # fmt: skip
+"""By topic: everyday words for its subject, which make it one of the topics that are offered."""
 _COMMON = 0.2
 """A word that this share of the topics use points to none of them."""
 _OFFERED = 3
@@ -66,21 +76,24 @@ def topic_of(question: str) -> str | None:
     own = [one for one in mentions if one.name == one.topic]
     if own:  # a topic's own name says more than a general word that leads to an example
         fitting = [one for one in fitting if one in own] if len({one.topic for one in own}) == 1 else []
-    found = {one.topic for one in fitting}
+    found = {one.topic for one in fitting if own or not _rivals(one, words)}
     return found.pop() if len(found) == 1 else None
 
 
 def nearest_topics(question: str) -> list[str]:
     """Up to three topics, of which the first has most in common with the question."""
     asked, texts = set(_stems(question)), _texts()
-    named = {one.topic for one in _mentions(_words(question))}
+    words = _words(question)
+    mentions = _mentions(words)
+    rivals = {rival for one in mentions for rival in _rivals(one, words)}
+    named = {one.topic for one in mentions} | _paraphrased(question)
 
     def score(name: str) -> float:
         shared = (*sorted(asked & texts[name].whole), *sorted(asked & texts[name].short) * 2)
         return sum(-math.log(_share(stem)) for stem in shared)
 
     related = [name for name in texts if name in named or score(name)]
-    return sorted(related, key=lambda name: (name not in named, -score(name)))[:_OFFERED]
+    return sorted(related, key=lambda name: (name not in rivals, name not in named, -score(name)))[:_OFFERED]
 
 
 def products_in(question: str) -> list[str]:
@@ -108,6 +121,27 @@ def _mentions(words: Sequence[str]) -> list[_Mention]:
         return any({*one.places} <= {*other.places} and fit(other) > fit(one) for other in found)
 
     return [one for one in found if not is_hidden(one)]
+
+
+def _rivals(mention: _Mention, words: Sequence[str]) -> set[str]:
+    """The other examples of a general term that a further word points to, as ``token`` does for ``mutual
+    exclusion``."""
+    if mention.name == mention.topic:
+        return set()
+    term, texts = set(_stems(mention.name)), _texts()
+    further = {_stem(word) for word in words if word not in _FILLERS} - term - texts[mention.topic].short
+    rare = {stem for stem in further if _share(stem) < _COMMON}
+    return {name for name, text in texts.items() if term <= text.whole and rare.intersection(_stems(name))}
+
+
+def _paraphrased(question: str) -> set[str]:
+    """The topics whose subject a question describes without naming it."""
+    asked = f" {' '.join(_stems(question))} "
+    return {
+        topic
+        for topic, phrases in _PARAPHRASES.items()
+        if any(f" {' '.join(_stems(phrase))} " in asked for phrase in phrases)
+    }
 
 
 def _known_to(mention: _Mention, words: Sequence[str]) -> set[str]:

@@ -61,6 +61,8 @@ class Picture:
     news: str = ""
     """What it did last that neither its role nor its links show, such as ``gives up on worker-3``.  A change
     is an event."""
+    fleeting: bool = False
+    """Whether its role changes all the time, as that of a token's holder does.  Then a change is no event."""
 
 
 class Snapshot(Record, omit_defaults=True):
@@ -76,6 +78,7 @@ class Snapshot(Record, omit_defaults=True):
     state: dict[str, str] = {}
     cells: Cells | None = None
     news: str = ""
+    fleeting: bool = False
 
 
 def has_picture(node: object) -> bool:
@@ -109,6 +112,7 @@ def snapshot_of(node: Any) -> Snapshot:
             state={str(name): _text(str(name), value) for name, value in picture.state.items()},
             cells=None if picture.cells is None else _copied(picture.cells),
             news=_masked("", str(picture.news)[:1000]),
+            fleeting=bool(picture.fleeting),
         )
     except Exception as error:
         return Snapshot(state={"picture() failed": _masked("", f"{type(error).__name__}: {error}")})

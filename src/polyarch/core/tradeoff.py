@@ -17,7 +17,7 @@ class Tradeoff:
     pays: str = ""
     """The figure in which the rival beats it."""
     unmeasured: str = ""
-    """In place of one of these, if no figure shows it: a phrase such as ``simplicity``."""
+    """In place of one of these, if no figure shows it: a predicate such as ``is simpler``."""
     against: str = ""
     """The rival, as on the command line.  Without one, the figures are only shown."""
     scene: Mapping[str, object] = dataclasses.field(default_factory=dict)
@@ -25,7 +25,12 @@ class Tradeoff:
     measured: Mapping[str, object] = dataclasses.field(default_factory=dict)
     """Further options that only the measurement of the two figures needs, such as a ``fault``."""
     kill: str
-    """The process whose death teaches most, or ``leader``."""
+    """The process whose death teaches most, ``leader``, or the role that ``when`` names."""
+    when: str = ""
+    """A fleeting role (``Picture.role``) that some node must have at the moment of that death."""
+    aftermath: str = ""
+    """Why users experience what they do after that death.  The page shows it when any process of the same
+    role is killed, and replaces ``{dead}`` with the name of that process."""
     events: tuple[str, ...]
     """Parts of the lines that the page lists after that death."""
 

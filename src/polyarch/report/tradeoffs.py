@@ -1,5 +1,6 @@
 """The figures that architectures declare to be about (``Architecture.tradeoff``), in tables and sentences."""
 
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
@@ -24,6 +25,50 @@ _STRIKING = 2.0
 _PRICE = 1.2
 """The factor from which a winner's disadvantage is told."""
 _OF_KIND = "mean latency of "
+_PREDICATES = {
+    VITAL: "has fewer|more single points of failure",
+    "bytes per operation": "sends fewer|more bytes per operation",
+    "call_us": "takes less|more time for a call",
+    "copies_per_delivery": "sends each peer fewer|more copies of a message",
+    "cores": "needs fewer|more cores",
+    "cost_ratio": "costs less|more than a server at this load",
+    "detection_s": "takes less|more time to declare a crashed member dead",
+    "failed": "lets fewer|more operations fail after a crash",
+    "first_client_s": "gets the file to the first client sooner|later",
+    "fullest_share": "keeps less|more of the data on its fullest server",
+    "hops": "needs fewer|more hops per lookup",
+    "imbalance": "puts a smaller|larger multiple of the mean load on its busiest node",
+    "last_client_s": "gets the file to the last client sooner|later",
+    "latency p50": "has a lower|higher median latency",
+    "latency p90": "has a lower|higher p90 latency",
+    "links": "stores fewer|more addresses on each peer",
+    "load_imbalance": "puts a smaller|larger multiple of the mean load on its busiest server",
+    "longest_time_without_s": "spends less|more time without a leader",
+    "lost_files": "loses fewer|more files",
+    "mean latency of put": "takes less|more time for a write",
+    "mean_wait_s": "has a shorter|longer wait for entry",
+    "messages per operation": "sends fewer|more messages per operation",
+    "messages_per_change": "sends fewer|more messages per election",
+    "messages_per_delivery": "sends fewer|more messages per delivery",
+    "messages_per_entry": "sends fewer|more messages per entry",
+    "messages_per_hit": "sends fewer|more messages per successful search",
+    "missing": "loses fewer|more events",
+    "modules that restart together": "restarts fewer|more modules for an update",
+    "outdated": "gives fewer|more outdated answers",
+    "payload": "sends fewer|more bytes per survey",
+    "refused_share": "refuses fewer|more requests",
+    "saturation throughput": "has a higher|lower maximum throughput",
+    "seconds_to_last": "reaches the last member sooner|later",
+    "sessions_lost": "loses fewer|more sessions in a crash",
+    "sum_s": "takes less|more time for a sum",
+    "unknown": "lets fewer|more operations time out",
+    "upkeep": "needs less|more upkeep from each peer",
+    "wasted": "does less|more redundant work",
+    "wrong": "returns fewer|more wrong results",
+    "wrong_totals": "shows readers fewer|more wrong totals",
+    "wrongly_dead": "declares fewer|more living members dead",
+}
+"""By figure: what an architecture does that is better|worse than its rival."""
 
 
 class Gap(NamedTuple):
@@ -54,13 +99,25 @@ class Gap(NamedTuple):
         return f"{number(self.values[name])}{'' if unit.startswith('/') else ' '}{unit}".rstrip()
 
 
-def claim(tradeoff: Tradeoff, gain: str = "", cost: str = "") -> str:
-    """What an architecture declares.  ``gain``, ``cost``: texts that follow the names of its figures."""
-    wins = label(tradeoff.wins) + gain if tradeoff.wins else tradeoff.unmeasured
-    pays = label(tradeoff.pays) + cost if tradeoff.pays else tradeoff.unmeasured
+def claim(tradeoff: Tradeoff, gain: str = "", cost: str = "", *, rival: str = "") -> str:
+    """What an architecture declares.  ``gain``, ``cost``: texts that follow the names of its figures.
+    ``rival``: words in place of the rival's name."""
+    unmeasured = tradeoff.unmeasured + (" (not measured here)" if gain or cost else "")
     if not tradeoff.against:
-        return f"Its strength lies in {wins}, and its price in {pays}."
-    return f"Compared with {tradeoff.against}, it does better on {wins}, and worse on {pays}."
+        wins = f"its strength is its {label(tradeoff.wins)}{gain}" if tradeoff.wins else f"it {unmeasured}"
+        pays = f"the price is the {label(tradeoff.pays)}{cost}" if tradeoff.pays else f"it {unmeasured}"
+        if tradeoff.wins in _PREDICATES:
+            wins = f"it {_predicate(tradeoff.wins, better=True)}{gain}"
+        return f"I{wins[1:]}, but {pays}."
+    wins = _predicate(tradeoff.wins, better=True) + gain if tradeoff.wins else unmeasured
+    pays = _predicate(tradeoff.pays, better=False) + cost if tradeoff.pays else unmeasured
+    return f"Compared with {rival or tradeoff.against}, it {wins}, but {pays}."
+
+
+def _predicate(figure: str, *, better: bool) -> str:
+    """``sends fewer messages per operation``"""
+    words = _PREDICATES.get(figure) or f"has a better|worse figure for {label(figure)}"
+    return re.sub(r"(\w+)\|(\w+)", r"\1" if better else r"\2", words)
 
 
 def declared(runs: Iterable[RunRecord]) -> list[str]:

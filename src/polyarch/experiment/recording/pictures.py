@@ -31,6 +31,8 @@ class PictureLog:
         self._changes: list[Change] = []
         self._unreported: list[Change] | None = None
         self._events = 0
+        self._arcs: dict[str, tuple[float, float]] = {}
+        """The last arc that each node has owned, in the order of their changes."""
         self._failures: dict[str, dict[str, Sent]] = {}
         """For each node since its last event: the latest failure of its calls on each other node."""
 
@@ -56,15 +58,33 @@ class PictureLog:
         gone = (other for other in _linked(before) if other not in kept)
         return next((failures[other] for other in gone if other in failures), None)
 
+    def _former_owner(self, address: str, arc: tuple[float, float] | None) -> str:
+        """Note a node's arc.  If it has grown, returns the node that owned the new part."""
+        before = self._arcs.get(address)
+        if arc is None or arc == before:
+            return ""
+        self._arcs.pop(address, None)
+        self._arcs[address] = arc
+        if before is None or _length(arc) <= _length(before):
+            return ""
+        gained = (arc[0], before[0]) if arc[0] != before[0] else (before[1], arc[1])
+        middle = gained[0] + _length(gained) / 2
+        owners = (
+            other for other, its in reversed(self._arcs.items()) if (middle - its[0]) % 1 < _length(its)
+        )
+        return next((other for other in owners if other != address), "")
+
     def add(self, at: int, address: str, picture: Snapshot, cause: Sent | None) -> None:
         """Note a node's new picture.  ``cause``: the message that the node was handling."""
         before = self._latest.get(address)
         self._latest[address] = picture
-        says = ""
+        says, former = "", self._former_owner(address, picture.owns)
         if before is not None and at > self._begin:
             if before.links != picture.links:
                 cause = self._reason(address, before, picture) or cause
             says = sentence(address, before, picture, cause)
+            if former:
+                says = f"{f'{says}; it' if says else address} takes over keys from {former}"
         change = Change(at, self.numbers[address], picture, says)
         self._events += bool(says)
         if at <= self._begin:
@@ -121,6 +141,11 @@ def thinned_changes(changes: Sequence[Change], most: int) -> list[Change]:
     return kept
 
 
+def _length(arc: tuple[float, float]) -> float:
+    """An arc that ends where it begins is the whole ring."""
+    return (arc[1] - arc[0]) % 1 or 1.0
+
+
 def _linked(picture: Snapshot) -> list[str]:
     return [address for to in picture.links.values() for address in ([to] if isinstance(to, str) else to)]
 
@@ -129,9 +154,9 @@ def sentence(address: str, before: Snapshot, after: Snapshot, cause: Sent | None
     """The change of a node's role, links and news with its cause; empty if none has changed."""
     if (after.role, after.links, after.news) == (before.role, before.links, before.news):
         return ""
-    new_role = bool(after.role) and after.role != before.role
+    new_role = bool(after.role) and after.role != before.role and not after.fleeting
     clauses = [f"becomes {after.role}"] if new_role else []
-    if before.role and not after.role:
+    if before.role and not after.role and not before.fleeting:
         clauses.append(f"stops being {before.role}")
     for name in {**before.links, **after.links}:
         clauses += _relinked(name, before.links.get(name, ""), after.links.get(name, ""))

@@ -1,6 +1,6 @@
 """The parts of the headline of a run that goes on: an outage, stuck operations, and the job's progress."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 
 from polyarch.core.picture import Snapshot
 from polyarch.experiment.recording.format import Run
@@ -50,6 +50,22 @@ def stuck(run: Run, told: Told, unanswered: Iterable[int]) -> str:
         return ""
     those = "one operation has" if count == 1 else f"{count:,} operations have"
     return f"At least {those} been waiting for over {seconds(patience)}: {', '.join(map(band, lasting))}."
+
+
+def stalled(run: Run, told: Told, unanswered: Iterable[int]) -> str:
+    """The beginning of an outage: operations wait, and none has succeeded since the last fault began."""
+    if not told.incidents or (incident := told.incidents[-1]).end is not None:
+        return ""
+    o = run.operations
+    has_succeeded = any(begin >= incident.start and not outcome for begin, outcome in zip(o.begin, o.outcome))
+    if has_succeeded or not any(sent >= incident.start for sent in unanswered):
+        return ""
+    return f"No new operation has succeeded yet: {band(incident)}."
+
+
+def backlog(unanswered: Collection[int]) -> str:
+    """A sentence that follows the headline of an outage.  Only a sample of the operations is known."""
+    return f" At least {len(unanswered):,} operations are waiting." if len(unanswered) > 1 else ""
 
 
 def living(run: Run, pictures: Mapping[int, Snapshot]) -> dict[str, Snapshot]:

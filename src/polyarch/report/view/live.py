@@ -21,7 +21,8 @@ from polyarch.core.picture import Snapshot
 from polyarch.core.redaction import without_secrets
 from polyarch.experiment.recording.format import Recording, Run
 from polyarch.experiment.recording.steering import Order, Report, Steering
-from polyarch.report.view.headline import living, outage, stuck
+from polyarch.report.view.guide import Guide
+from polyarch.report.view.headline import backlog, living, outage, stalled, stuck
 from polyarch.report.view.page import for_script, live_page, packaged, page_of
 from polyarch.report.view.past import Past
 from polyarch.report.view.private_server import PATIENCE, PrivateHandler, PrivateServer
@@ -48,13 +49,15 @@ class LivePage:
         answers: frozenset[str],
         *,
         lesson: str = "",
+        guide: Guide | None = None,
         headline: Callable[[Mapping[str, Snapshot]], str] = Job.headline,
         **about: Any,
     ) -> None:
-        """``lesson``: what to look for.  ``headline``: the job's.  The others are the arguments of
-        ``Steering``."""
+        """``lesson``: what the architecture is.  ``guide``: what to try.  ``headline``: the job's.  The
+        others are the arguments of ``Steering``."""
         self.steering = Steering(self._tell, self._ending, again, answers, **about)
         self._lesson = lesson
+        self._guide = guide
         self._headline = headline
         self._about = about
         self._past = Past()
@@ -100,6 +103,9 @@ class LivePage:
         }
         with self._lock:
             thinned = self._past.add(report)
+            if self._guide is not None:
+                pictures = living(run, self._past.pictures)
+                status["advice"] = self._guide.advice(run, pictures, paused=report.speed == 0)
             if summary is not None:
                 status["told"] = without_secrets(self._in_words(self._past.with_events(summary), report.load))
             is_first = not self._latest
@@ -123,11 +129,12 @@ class LivePage:
         told = tell(run, latest=True, known_since=known_since, reactions=self._past.reactions)
         older = [line for line in self._effects if (line.effect_of or 0) < known_since]
         self._effects = older + [line for line in told.happened if line.effect_of is not None]
-        lines = told.happened if run.disturbances or run.pictures.changes else []
-        happened = sorted([*lines, *older], key=lambda line: line.at)
+        happened = sorted([*told.happened, *older], key=lambda line: line.at)
         progress = self._headline(living(run, self._past.pictures))
-        waiting = stuck(run, told, self._past.unanswered.values())
-        headline = outage(run, told, load) or progress or waiting or told.headline
+        unanswered = self._past.unanswered.values()
+        if stopped := outage(run, told, load) or ("" if progress else stalled(run, told, unanswered)):
+            stopped += backlog(unanswered)
+        headline = stopped or progress or stuck(run, told, unanswered) or told.headline
         return {"headline": headline, "note": told.note, "happened": happened, **for_script(told)}
 
     def _send(self, event: bytes) -> None:

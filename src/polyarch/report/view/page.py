@@ -64,7 +64,7 @@ def live_page(name: str, job: str, lesson: str = "") -> str:
         headline=f"{escape(name)} is starting.",
         note=escape(f"{name}, {job}"),
         steering=packaged("steering.html"),
-        lesson=f'<p class="lesson">{escape(lesson)}</p>' if lesson else "",
+        lesson=f'<p class="lesson">{escape(lesson)} <b class="advice"></b></p>' if lesson else "",
         still="",
         happened="",
         missing="",

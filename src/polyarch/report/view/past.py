@@ -39,6 +39,8 @@ class Past:
         """When each sampled operation that has not ended was first sent.  Live processes report their
         messages too late for this."""
         self._votes: list[Message] = []
+        self._first: dict[int, Change] = {}
+        """The first picture of each node."""
 
     def add(self, report: Report) -> bool:
         """Keep a report's rows; returns whether older ones were omitted to make room."""
@@ -47,6 +49,8 @@ class Past:
         self.operations += report.operations
         self.changes += run.pictures.changes
         self.pictures |= {change.node: change.picture for change in run.pictures.changes}
+        for change in run.pictures.changes:
+            self._first.setdefault(change.node, change)
         for row in report.messages if run.runtime == "sim" else ():
             if row.operation and row.kind == CALL and run.parts[row.source].role == "client":
                 self.unanswered.setdefault(row.operation, row.sent)
@@ -89,7 +93,8 @@ class Past:
             operation=[-1] * count,
             text=[0] * count,
         )
-        events = tuple(change for change in self.changes if change.says)
+        first = (change for change in self._first.values() if not change.says)
+        events = (*first, *(change for change in self.changes if change.says))
         pictures = msgspec.structs.replace(summary.pictures, changes=events)
         return msgspec.structs.replace(summary, names=names, messages=votes, pictures=pictures)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import re
+from collections import Counter
 from collections.abc import Iterator
 
 from polyarch.experiment.recording.format import Change, Run
@@ -11,6 +12,8 @@ from polyarch.experiment.recording.format import Change, Run
 _FEW = 60
 """The most changes that are all listed."""
 _MOST = 200
+_ROUTINE = 3
+"""A kind of change that happens so often before any fault is routine."""
 _TOGETHER = 5000
 """Microseconds within which equal changes of several nodes share a line."""
 
@@ -18,20 +21,45 @@ _TOGETHER = 5000
 def chosen_changes(run: Run, *, latest: bool) -> tuple[list[Change], int]:
     """The changes to list, and the number of the others.  Some overlays change all the time: then those are
     listed that concern a dead, paused or isolated node, and rare new roles, or else the first few.
-    ``latest``: the last few."""
+    ``latest``: the last few, and none that is routine."""
     events = _events(run)
     unrecorded = max(0, run.pictures.events - sum(bool(change.says) for change in run.pictures.changes))
-    chosen = events
-    if len(events) > _FEW:
+    chosen = unusual = _without_routine(run, events) if latest else events
+    if len(unusual) > _FEW:
         chosen = repairs(run)
         most = _MOST if chosen else _FEW // 4
-        roles = [change for change in events if " becomes " in change.says]
+        roles = [change for change in unusual if " becomes " in change.says or _is_news(change)]
         if 0 < len(roles) <= _MOST:
             both = {id(change): change for change in (*chosen, *roles)}
             chosen, most = sorted(both.values(), key=lambda change: change.at), _MOST
-        routine = [] if run.disturbances else events  # they would bury the effects of a fault
+        routine = [] if run.disturbances else unusual  # they would bury the effects of a fault
         chosen = (chosen or routine)[slice(-most, None) if latest else slice(most)]
     return chosen, len(events) - len(chosen) + unrecorded
+
+
+def _without_routine(run: Run, events: list[Change]) -> list[Change]:
+    """Omit the changes of links before the first fault, and later ones of the same kinds, unless they name a
+    node that a fault has struck."""
+    first = min((fault.start for fault in run.disturbances), default=run.duration + 1)
+    usual = Counter(_kind(change) for change in events if change.at < first)
+    repairing = set(map(id, repairs(run)))
+
+    def is_routine(change: Change) -> bool:
+        if " becomes " in change.says or _is_news(change) or id(change) in repairing:
+            return False
+        return change.at < first or usual[_kind(change)] >= _ROUTINE
+
+    return [change for change in events if not is_routine(change)]
+
+
+def _kind(change: Change) -> str:
+    """The name of the link that has changed."""
+    names = (name for name in change.picture.links if f" {name}" in change.says)
+    return next(names, "")
+
+
+def _is_news(change: Change) -> bool:
+    return bool(change.picture.news) and change.picture.news in change.says
 
 
 def lines_of(changes: list[Change]) -> Iterator[tuple[int, str]]:

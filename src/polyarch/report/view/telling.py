@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import dataclasses
 import math
+import re
 from collections import Counter
 from collections.abc import Sequence
 
@@ -44,8 +45,14 @@ _THINGS = {
 }  # fmt: skip
 _NOUNS = ("broker", "coordinator", "front", "index", "monitor", "resource", "server", "switch", "tracker")
 """Roles that take an article if they have a single process."""
+_COUNTABLE = ("broadcast", "download", "lookup", "read", "request", "search", "transfer", "write")
+"""Names of operations that are also nouns."""
+_LATELY = 1_000_000
+"""Failures are taken to go on for at least this many microseconds after the last one."""
 VOTES = ("request_vote", "pre_vote", "election", "prepare")
 """Messages by which a process becomes a candidate in an election."""
+OFFICES = ("head", "tail", "primary", "superpeer")
+"""Roles in pictures that say more than ``leader``."""
 _WHEN = {"crash": "died", "pause": "was paused", "partition": "was cut off", "skew": "had a wrong clock"}
 
 
@@ -87,6 +94,14 @@ def process_names(run: Run) -> dict[str, str]:
     """What sentences call each process of the system: ``the server`` for a single ``server-0``."""
     named = _Teller(run, latest=False)._named
     return {part.name: named([i]) for i, part in enumerate(run.parts) if part.role != "client"}
+
+
+def role_at(run: Run, part: int, at: int) -> str:
+    """The role that the picture of a process shows at a time; empty if it shows none."""
+    pictures = run.pictures
+    own = (one for one in pictures.changes if pictures.parts[one.node] == part and one.at <= at)
+    last = max(own, key=lambda change: change.at, default=None)
+    return last.picture.role if last else ""
 
 
 def seconds(us: float) -> str:
@@ -185,6 +200,14 @@ class _Teller:
     def _alone(self, role: str) -> bool:
         return sum(part.role == role for part in self.run.parts) == 1
 
+    def _office(self, incident: Incident) -> str:
+        """What the picture calls the leader that a fault has struck, such as ``tail``.  Empty for any other
+        process, and for a leader that is the only process of its role."""
+        if not incident.led or self._alone(self.run.parts[leader := self._led(incident)].role):
+            return ""
+        role = role_at(self.run, leader, incident.start)
+        return role if role in OFFICES else "leader"
+
     def _title(self) -> str:
         """The architecture as a name: ``Raft``, ``Multi-Paxos``."""
         return "-".join(word.capitalize() for word in self.run.architecture.partition(":")[0].split("_"))
@@ -195,7 +218,9 @@ class _Teller:
             return f"under {incident.amount:g} times the load"
         if past := FAULTS[incident.kind].traffic[1]:
             return f"while {past.format(amount=amount_in_words(incident))}"
-        name = f"{self._title()}'s leader" if incident.led and len(incident.who) == 1 else incident.name
+        name, office = incident.name, self._office(incident)
+        if office and len(incident.who) == 1:
+            name = f"{self._title()}'s leader" if office == "leader" else f"the {office} {name}"
         when = f"when {_clause(name, _WHEN[incident.kind])}"
         dead = self.blame.already_dead(incident)
         if not dead:
@@ -218,7 +243,7 @@ class _Teller:
         begin, end, at, operation = self._look_at(incident)
         self._tell_happened(reactions)
         lines = sorted(self.happened.values(), key=lambda line: line.at)
-        return Told(headline, self._note(), lines, self.incidents, begin, end, at, operation)
+        return Told(headline, self._note(headline), lines, self.incidents, begin, end, at, operation)
 
     def _consequence(self, incident: Incident) -> str:
         """The effects of a fault."""
@@ -269,7 +294,7 @@ class _Teller:
         """A description of a run without faults."""
         o, count = self.run.operations, len(self.run.operations.begin)
         kinds = {self.run.names[name] for name in o.name}
-        thing = kinds.pop() if len(kinds) == 1 else "operation"
+        thing = kinds.pop() if len(kinds) == 1 and kinds.issubset(_COUNTABLE) else "operation"
         if self.known_since and count > 1:
             share = f"{len(self.blame.bad):,} of the" if self.blame.bad else "The"
             return f"{share} last {_count(count, thing)} {'failed' if self.blame.bad else 'succeeded'}."
@@ -303,8 +328,8 @@ class _Teller:
             return violated.headline
         return error.told() if (error := claim(run)) else broken(violated.promise, violated.detail)
 
-    def _note(self) -> str:
-        """The settings of the run."""
+    def _note(self, headline: str) -> str:
+        """The settings of the run, and the counts that the headline lacks."""
         run = self.run
         roles = Counter(part.role for part in run.parts if part.role != "client")
         system = ", ".join(_count(n, role) if n > 1 else role for role, n in roles.items())
@@ -319,11 +344,13 @@ class _Teller:
             named = self._problem().startswith("Broken: ")
             promise = "" if named else f" Broken promise: {run.violated.promise}."
             return f"{text}{promise} {run.violated.limits}".strip()
-        if self.incidents and (late or self.blame.bad):
-            parts = [f"{late:,} had to wait"] * bool(late) + [f"{len(self.blame.bad):,} failed"] * bool(
-                self.blame.bad
-            )
-            text += f" Of {_count(count, 'operation')}, {' and '.join(parts)}."
+        failed = 0 if headline.startswith(f"{len(self.blame.bad):,} of ") else len(self.blame.bad)
+        if self.incidents and (late or failed):
+            parts = [f"{late:,} had to wait"] * bool(late) + [f"{failed:,} failed"] * bool(failed)
+            which = f"the last {_count(count, 'operation')}"
+            if not self.known_since:
+                which = f"the {_count(count, 'operation')} that ended in the whole run"
+            text += f" Of {which}, {' and '.join(parts)}."
         return text
 
     def _tell_happened(self, reactions: Reactions) -> None:
@@ -353,7 +380,7 @@ class _Teller:
             detail = "these operations contradict each other" if violated.operations[1:] else violated.detail
             detail = (violated.headline and violated.detail) or detail
             self._add(violated.at, broken(violated.promise, detail).removesuffix("."), "bad")
-        if not self.happened and o.begin:
+        if not self.happened and o.begin and not self.latest:
             i = self._dearest()
             own = run.messages.operation.count(i)
             cost = f" and {_count(own, 'message')}" if own else ""
@@ -363,9 +390,12 @@ class _Teller:
     def _tell_structure(self) -> None:
         """The changes of the nodes' roles and links."""
         changes, omitted = chosen_changes(self.run, latest=self.latest)
+        parts = self.run.parts
+        roles = Counter(part.role for part in parts)
+        single = {part.name: self._named([i]) for i, part in enumerate(parts) if roles[part.role] == 1}
         for at, text in lines_of(changes):
-            self._add(at, text)
-        if omitted:
+            self._add(at, re.sub(r"[^\s,;:]+", lambda word: single.get(word[0], word[0]), text))
+        if omitted and not self.latest:
             at = self.run.duration if self.run.violated is None else self.run.violated.at
             others = f"{_count(omitted, 'more change')} of links and roles, not listed"
             self._add(at, f"{others}; select a node to see its own")
@@ -373,7 +403,8 @@ class _Teller:
     def _tell_fault(self, incident: Incident) -> None:
         run, name = self.run, incident.name
         many = len(incident.who) > 1 and incident.kind != "partition"
-        whom = f"{name}, the leader," if incident.led and not many else name
+        office = self._office(incident)
+        whom = f"{name}, the {office}," if office and not many else name
         are = "are" if many else "is"
         begins = {
             "crash": f"{whom} {are} killed",
@@ -426,9 +457,21 @@ class _Teller:
             why = ", ".join(code for code, _ in codes)
             last = f" until {max(failed) / 1e6:.2f} s" if len(lost) > 1 else ""
             text = f"{_count(len(lost), 'operation')} failed{last} ({why})"
+            if self._goes_on(incident, failed):
+                count = _count(len(lost), "operation")
+                text = f"{count} failed, and the failures lasted until the end ({why})"
+                if self.latest:
+                    text = f"{count} have failed so far, and the failures continue ({why})"
             self._add(min(failed), text, "bad", incident.start)
         if gap and gap[1] in self.blame.ends and not any(run.operations.end[i] > gap[1] for i in lost):
             self._add(gap[1], "operations succeed again", "good", incident.start)
+
+    def _goes_on(self, incident: Incident, failed: Sequence[int]) -> bool:
+        """Whether a fault lasts, and the time since its last failure is no longer than earlier pauses."""
+        if incident.end is not None or len(failed) < 2:
+            return False
+        usual = (max(failed) - min(failed)) / (len(failed) - 1)
+        return self.run.duration - max(failed) <= max(_LATELY, 5 * usual)
 
     def _is_one_way(self, incident: Incident) -> bool:
         """Whether no link in the other direction was cut at about the same time."""

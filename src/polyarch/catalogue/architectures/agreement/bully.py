@@ -82,6 +82,9 @@ class BullyElection(Architecture):
         wins="longest_time_without_s", pays="messages_per_change", against="chang_roberts",
         scene={"nodes": 10}, measured={"fault": "crash:leader@1-5", "duration": 6, "latency": "20ms"},
         kill="leader", events=("drops its leader", "becomes leader"),
+        aftermath="The participants that miss the leader start an election, and the highest living number "
+        "wins. Clients that ask {dead} itself keep failing, because each client asks one particular "
+        "participant.",
     )  # fmt: skip
 
     nodes: int = parameter(5, "participants", least=1)

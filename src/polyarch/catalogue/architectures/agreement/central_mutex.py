@@ -183,6 +183,8 @@ class CentralMutex(Architecture):
     tradeoff = Tradeoff(
         wins="messages_per_entry", pays="mean_wait_s", against="ricart_agrawala", kill="coordinator-0",
         events=("to the coordinator, and gets no error",),
+        aftermath="Only the coordinator grants entry. Requests to it get neither an answer nor an error, so "
+        "every process that wants to enter waits until it is revived.",
     )  # fmt: skip
 
     nodes: int = parameter(5, "processes that compete for the lock", least=1)

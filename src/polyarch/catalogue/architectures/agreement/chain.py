@@ -184,7 +184,10 @@ class Chain(Guarded):
     }
     tradeoff = Tradeoff(
         wins=VITAL, pays="mean latency of put", against="single_server", kill="leader",
-        events=("becomes tail",),
+        events=("misses the pings of", "becomes tail"),
+        aftermath="The master misses the pings of {dead}, and removes it from the chain. Until then no "
+        "write can pass through the whole chain, so clients wait and retry. Then its neighbour takes over "
+        "its role.",
     )  # fmt: skip
 
     servers: int = parameter(3, "servers in the chain", least=1)

@@ -96,6 +96,8 @@ class ChangRobertsElection(Architecture):
         wins="messages_per_change", pays="longest_time_without_s", against="bully", scene={"nodes": 10},
         measured={"fault": "crash:leader@1-5", "duration": 6, "latency": "20ms"}, kill="leader",
         events=("drops its leader", "becomes leader"),
+        aftermath="The processes that miss the leader send candidacies round the ring, which skip {dead}, "
+        "and the highest living number wins. Clients that ask {dead} itself keep failing.",
     )  # fmt: skip
 
     nodes: int = parameter(5, "processes on the ring", least=1)

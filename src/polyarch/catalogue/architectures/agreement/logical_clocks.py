@@ -108,8 +108,10 @@ class LogicalClocks(Architecture):
         "space_time": "the first events in Lamport's order: process, event, Lamport time and vector",
     }
     tradeoff = Tradeoff(
-        pays="vector_bytes", unmeasured="knowing the causal order of events", kill="process-1",
+        pays="vector_bytes", unmeasured="knows the causal order of events", kill="process-1",
         events=("notices that process-1 is gone", "failed"),
+        aftermath="Logical clocks need no coordinator, so the other processes go on stamping their events. "
+        "Only the operations that involve {dead} fail.",
     )  # fmt: skip
 
     nodes: int = parameter(3, "processes", least=1)

@@ -310,6 +310,7 @@ class Server(Replica):
             role="proposer" if self.proposing else "acceptor",
             state={"round": self.newest_round, "decrees chosen": len(self.chosen)},
             cells=Cells("latest decrees, by accepted round", rounds, len(self.votes) + 1 - len(rounds)),
+            fleeting=True,
         )
 
 
@@ -325,6 +326,8 @@ class Paxos(Guarded):
     tradeoff = Tradeoff(
         wins=VITAL, pays="latency p50", against="single_server", kill="server-0",
         events=("notices that server-0 is gone", "instead of server-0"),
+        aftermath="There is no leader to replace. Any server can propose, and a majority still answers, so "
+        "clients only have to turn to another server.",
     )  # fmt: skip
 
     servers: int = parameter(5, "servers, of which a majority must be alive", least=1)

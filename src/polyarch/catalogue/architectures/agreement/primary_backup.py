@@ -108,7 +108,10 @@ class PrimaryBackup(Guarded):
     }
     tradeoff = Tradeoff(
         wins=VITAL, pays="mean latency of put", against="single_server", kill="leader",
-        events=("becomes primary",),
+        events=("misses the pings of", "becomes primary"),
+        aftermath="The monitor misses the pings of {dead}, waits until its lease has ended, and makes a "
+        "backup the primary. Clients wait and retry meanwhile. The backup already has every acknowledged "
+        "write.",
     )  # fmt: skip
 
     servers: int = parameter(3, "servers: a primary and its backups", least=1)

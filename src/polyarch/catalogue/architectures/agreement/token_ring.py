@@ -80,6 +80,8 @@ class Station(Participant):
         self.waiting = self.future()
         self.asked = False
         self.passing = False
+        self.step = 1  # the distance to the station that took the token last
+        self.news = ""
         self.storing = 0  # tokens that wait for the disk
         self.seen = self.now
         self.trace: Token | None = None  # the newest that others had seen when the monitor last asked
@@ -144,6 +146,7 @@ class Station(Participant):
             self.sent += 1
             try:
                 await self.at(self.ring[(own + step) % len(self.ring)]).take(token)
+                self.step = step
                 break
             except Unreachable, Broken:
                 step += 1  # it is dead
@@ -162,6 +165,7 @@ class Station(Participant):
         found = await answers(*(self.at(s, timeout=self.lost_after / 8).trace_of_token() for s in self.ring))
         before, self.trace = self.trace, max(trace.latest for trace in found)
         if before == self.trace and not any(trace.here for trace in found):
+            self.news = f"finds that no station has the token, and creates token {self.latest.number + 1}"
             await self.make_token()
 
     @rpc
@@ -191,7 +195,9 @@ class Station(Participant):
         return Picture(
             ring=place / len(self.ring),
             role="idle" if self.token is None else "holder",
-            links={"successor": self.ring[(place + 1) % len(self.ring)]},
+            links={"successor": self.ring[(place + self.step) % len(self.ring)]},
+            news=self.news,
+            fleeting=True,
         )
 
 
@@ -204,8 +210,11 @@ class TokenRing(Architecture):
     metrics = ENTRIES
     tradeoff = Tradeoff(
         wins="messages_per_entry", pays="mean_wait_s", against="ricart_agrawala",
-        scene={"nodes": 12, "rate": 80}, kill="station-2",
-        events=("notices that station-2 is gone", "instead of station-2"),
+        scene={"nodes": 12, "rate": 80}, kill="holder", when="holder",
+        events=("finds that no station has the token, and creates token 2", "as its successor instead of"),
+        aftermath="The ring skips {dead}. If it held the token, nobody can enter until the monitor, "
+        "station-0, misses the token and creates a new one; a dead monitor cannot do that. Each client "
+        "enters through one particular station, so the clients of {dead} keep failing.",
     )  # fmt: skip
 
     nodes: int = parameter(5, "processes on the ring", least=1)

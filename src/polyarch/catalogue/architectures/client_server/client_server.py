@@ -129,6 +129,8 @@ class ClientServer(Architecture):
     tradeoff = Tradeoff(
         wins="latency p50", pays="saturation throughput", against="three_tier", kill="server-0",
         events=("notices that the server is gone", "failed"),
+        aftermath="One process holds the pages, the logic and the data, so every request fails until it is "
+        "revived. Accepted orders are safe on its disk.",
     )  # fmt: skip
 
     cores: int = parameter(1, "server cores (sim only)", least=1)

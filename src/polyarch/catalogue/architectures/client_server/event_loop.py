@@ -106,8 +106,9 @@ class EventLoop(Architecture):
     )
     metrics = METRICS
     tradeoff = Tradeoff(
-        wins="latency p90", unmeasured="the ease of programming", against="single_threaded",
-        scene={"rate": 300}, kill="server-0", events=("notices that the server is gone", "failed"),
+        wins="latency p90", unmeasured="is harder to program", against="single_threaded", scene={"rate": 300},
+        kill="server-0", events=("notices that the server is gone", "failed"),
+        aftermath="There is no other server, so every request fails until {dead} is revived.",
     )  # fmt: skip
 
     connections: int = parameter(1000, "maximum number of concurrent requests; more are refused", least=1)

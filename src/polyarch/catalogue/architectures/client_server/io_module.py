@@ -87,8 +87,11 @@ class IoModuleServer(Architecture):
     claims = ("the program is a single point of failure",)
     metrics = {"call_us": "microseconds that a call of the I/O module takes"}
     tradeoff = Tradeoff(
-        pays="call_us", unmeasured="isolation", against="io_module:boundary=function", kill="module-0",
+        pays="call_us", unmeasured="isolates the program from faults of its module",
+        against="io_module:boundary=function", kill="module-0",
         events=("notices that module is gone", "failed"),
+        aftermath="The program needs its module for every request, so all of them fail. The program itself "
+        "survives, because the module runs in a separate process.",
     )  # fmt: skip
 
     boundary: Boundary = parameter("process", "how the I/O module is separated from the program")

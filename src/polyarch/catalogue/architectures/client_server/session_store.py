@@ -152,6 +152,8 @@ class SessionStore(SessionServers):
         wins="sessions_lost", pays="messages per operation", against="stateful_servers",
         measured={"fault": "crash:server-0@1-2"}, kill="server-0",
         events=("notices that server-0 is gone", "instead of server-0"),
+        aftermath="The switch sends the users of {dead} to other servers. These read the sessions from the "
+        "shared store, so nobody loses a session.",
     )  # fmt: skip
 
     policy: Policy = parameter("least_connections", "how the switch chooses a server for a request")

@@ -91,6 +91,8 @@ class SignedCookies(SessionServers):
         wins="sessions_lost", pays="bytes per operation", against="stateful_servers",
         measured={"fault": "crash:server-0@1-2"}, kill="server-0",
         events=("notices that server-0 is gone", "instead of server-0"),
+        aftermath="The switch sends the users of {dead} to other servers. Each request carries its session "
+        "in a cookie, so nobody loses a session.",
     )  # fmt: skip
 
     policy: Policy = parameter("least_connections", "how the switch chooses a server for a request")

@@ -75,8 +75,9 @@ class SingleThreaded(Architecture):
     )
     metrics = METRICS
     tradeoff = Tradeoff(
-        pays="latency p90", unmeasured="simplicity", against="thread_pool", scene={"rate": 300},
+        pays="latency p90", unmeasured="is simpler", against="thread_pool", scene={"rate": 300},
         kill="server-0", events=("notices that the server is gone", "failed"),
+        aftermath="There is no other server, so every request fails until {dead} is revived.",
     )  # fmt: skip
 
     queue: int = parameter(100, "capacity of the queue; more requests are refused", least=0)

@@ -153,9 +153,11 @@ class ApplicationSwitch(Architecture):
         **BALANCE,
     }
     tradeoff = Tradeoff(
-        wins="load_imbalance", unmeasured="the work of reading every request", against="transport_switch",
+        wins="load_imbalance", unmeasured="must read every request", against="transport_switch",
         measured={"clients": 2, "blocks": 0, "duration": 1}, kill="server-1",
         events=("notices that server-1 is gone", "instead of server-1"),
+        aftermath="The switch sees each request, so it retries a failed one on another server, and then "
+        "avoids {dead}. Users hardly notice.",
     )  # fmt: skip
 
     servers: int = parameter(4, "servers behind the switch", least=1, most=10_000)

@@ -129,6 +129,8 @@ class HighlyAvailable(Architecture):
     tradeoff = Tradeoff(
         wins=VITAL, pays="cores", against="three_tier", kill="logic-0",
         events=("notices that logic-0 is gone", "instead of logic-0"),
+        aftermath="The logic servers keep no state, so the fronts send their calls to another one. Users "
+        "hardly notice.",
     )  # fmt: skip
 
     fronts: int = parameter(2, "web fronts, which all clients know", least=2, most=100)

@@ -33,6 +33,8 @@ class Replicated(Architecture):
         wins="saturation throughput", pays="cores", against="replicated:servers=1",
         scene={"service_cost": 0.001}, kill="logic-1",
         events=("notices that logic-1 is gone", "instead of logic-1"),
+        aftermath="The logic servers keep no state, so the switch sends their requests to the others. Users "
+        "hardly notice, but less capacity is left.",
     )  # fmt: skip
 
     servers: int = parameter(3, "logic servers behind the switch", least=1, most=1000)

@@ -229,6 +229,8 @@ class ServiceMapping(Architecture):
     tradeoff = Tradeoff(
         wins="saturation throughput", pays="cores", against="service_mapping:mapping=one", kill="server-1",
         events=("notices that server-1 is gone", "failed"),
+        aftermath="Each key is on one server only. Requests for the keys of {dead} fail until it is "
+        "revived, and all others succeed.",
     )  # fmt: skip
 
     mapping: Mapping = parameter("partition", "how the service is mapped to its servers")

@@ -43,9 +43,11 @@ class TransportLayerSwitch(Architecture):
     )
     metrics = BALANCE
     tradeoff = Tradeoff(
-        pays="load_imbalance", unmeasured="the work for each request", against="application_switch",
+        pays="load_imbalance", unmeasured="does less work for each request", against="application_switch",
         measured={"clients": 2, "blocks": 0, "duration": 1}, kill="server-1",
         events=("notices that server-1 is gone", "instead of server-1"),
+        aftermath="The switch sends new connections to the other servers. It cannot retry a request, "
+        "because it sees only bytes, so any request that was under way on {dead} fails.",
     )  # fmt: skip
 
     servers: int = parameter(4, "servers behind the switch", least=1, most=10_000)

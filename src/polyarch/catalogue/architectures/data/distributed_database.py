@@ -270,6 +270,8 @@ class DistributedDatabase(Architecture):
     tradeoff = Tradeoff(
         wins=VITAL, pays="messages per operation", against="single_server", kill="server-0",
         events=("notices that the database server-0 is gone", "instead of the database server-0"),
+        aftermath="Each row is on several servers, and the living ones are still a majority. The gateways "
+        "use those, without an election and without moving any data.",
     )  # fmt: skip
 
     servers: int = parameter(3, "PostgreSQL servers, over which the rows are spread", least=1, most=50)

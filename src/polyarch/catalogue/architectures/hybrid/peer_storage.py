@@ -307,6 +307,8 @@ class PeerStorage(Architecture):
         wins="lost_files", pays="upkeep", against="peer_storage:needed=1:pieces=2",
         measured={"fault": "crash:25%:peer@0.1-2"}, kill="peer-3",
         events=("notices that peer-3 is gone", "as its successor instead of peer-3"),
+        aftermath="The ring closes around {dead}. Each file has enough pieces on other peers, so it can "
+        "still be read, and the missing pieces are made again.",
     )  # fmt: skip
     faults_not_tolerated = ChordRing.faults_not_tolerated
 

@@ -240,9 +240,12 @@ class MessageBroker(Architecture):
     claims = ("producers can publish while all consumers are down",)
     scales = "consumers"
     tradeoff = Tradeoff(
-        wins="missing", unmeasured="duplicates", against="message_broker:delivery=at-most-once",
-        scene={"work": 0.018}, measured={"batch": 8, "fault": "crash:consumer-0@1-2", "rate": 150},
-        kill="broker-0", events=("notices that the message queue is gone",),
+        wins="missing", unmeasured="may deliver an event twice",
+        against="message_broker:delivery=at-most-once", scene={"work": 0.018},
+        measured={"batch": 8, "fault": "crash:consumer-0@1-2", "rate": 150}, kill="broker-0",
+        events=("notices that the message queue is gone",),
+        aftermath="Every event passes through the broker. Producers wait and retry, and consumers get "
+        "nothing, until it is revived.",
     )  # fmt: skip
 
     broker: Literal["nats", "redis"] = parameter("nats", "the broker on live runtimes")

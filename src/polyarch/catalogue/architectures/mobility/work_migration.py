@@ -241,6 +241,8 @@ class WorkMigration(Architecture):
         wins="latency p90", pays="messages per operation", against="work_migration:initiative=none",
         scene={"work": 0.01, "blocks": 0, "rate": 700}, kill="computer-3",
         events=("notices that computer-3 is gone", "failed"),
+        aftermath="The other computers go on, and execute at home any request that they had sent to {dead}. "
+        "The users of {dead} have no other computer, so their requests keep failing.",
     )  # fmt: skip
 
     nodes: int = parameter(10, "number of computers; clients are assigned to them in turn", least=1)

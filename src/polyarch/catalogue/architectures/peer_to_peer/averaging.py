@@ -216,8 +216,10 @@ class Averaging(Architecture):
         "error": "error of the mean of the members' results, caused by losses",
     }
     tradeoff = Tradeoff(
-        pays="error", unmeasured="needing no coordinator", measured={"fault": "loss:10%@0-4"}, kill="peer-3",
+        pays="error", unmeasured="needs no coordinator", measured={"fault": "loss:10%@0-4"}, kill="peer-3",
         events=("notices that peer-3 is gone", "failed"),
+        aftermath="The others go on averaging. The part of the sum that {dead} held is lost, so the "
+        "estimate is wrong until the next epoch. Requests that are addressed to {dead} itself keep failing.",
     )  # fmt: skip
 
     nodes: int = parameter(16, "peers", least=1)

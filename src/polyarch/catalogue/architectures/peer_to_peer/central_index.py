@@ -167,6 +167,8 @@ class CentralIndex(Architecture):
     tradeoff = Tradeoff(
         wins="messages per operation", pays="imbalance", against="flooding", kill="index-0",
         events=("notices that the index is gone", "failed"),
+        aftermath="Only the index knows which peer has which key. Every lookup fails until it is revived, "
+        "although the peers still have the content.",
     )  # fmt: skip
     faults_not_tolerated = ("drift",)  # a peer with a slow clock refreshes too late, and is forgotten
 

@@ -464,9 +464,13 @@ class ChordRing(Architecture):
     )
     metrics = {**TALLY, **DHT}
     tradeoff = Tradeoff(
-        wins="links", pays="hops", against="static_peers",
-        scene={"nodes": 24, "successors": 3, "bits": 12}, kill="peer-3",
-        events=("notices that peer-3 is gone", "as its successor instead of peer-3"),
+        wins="links", pays="hops", against="static_peers", scene={"nodes": 24, "successors": 3, "bits": 12},
+        kill="peer-3",
+        events=("notices that peer-3 is gone", "as its successor instead of peer-3",
+                "takes over keys from peer-3"),
+        aftermath="The predecessor of {dead} takes the next peer of its successor list, and that peer "
+        "inherits the keys. Lookups that meet {dead} take another route. Stale links to it can return "
+        "briefly until stabilisation has removed them all.",
     )  # fmt: skip
     peer: ClassVar[type[ChordPeer]] = ChordPeer
     client: ClassVar[type[ChordClient]] = ChordClient

@@ -234,8 +234,11 @@ class CyclonOverlay(ViewsOverlay):
     source = "Voulgaris, Gavidia, van Steen, CYCLON, Journal of Network and Systems Management 13(2), 2005"
     claims = ("no single point of failure", "views of a fixed size whose graph is like a random one")
     tradeoff = Tradeoff(
-        wins="upkeep", pays="copies_per_delivery", against="hyparview",
-        scene={"view_size": 6, "shuffle": 3}, kill="peer-3", events=("drops the neighbour",),
+        wins="upkeep", pays="copies_per_delivery", against="hyparview", scene={"view_size": 6, "shuffle": 3},
+        kill="peer-3", events=("drops the neighbour",),
+        aftermath="Nobody announces the death. Links to {dead} are still passed on in shuffles, until each "
+        "becomes the oldest in a view, is tried, and is dropped. Meanwhile gossip reaches the others over "
+        "the remaining links.",
     )  # fmt: skip
 
     view_size: int = parameter(20, "c: links per peer", least=1, formerly="view")

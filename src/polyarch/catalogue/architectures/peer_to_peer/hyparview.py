@@ -353,6 +353,8 @@ class HyParViewOverlay(ViewsOverlay):
     tradeoff = Tradeoff(
         wins="copies_per_delivery", pays="upkeep", against="cyclon", scene={"active": 3}, kill="peer-3",
         events=("drops the neighbour peer-3", "adds the neighbour"),
+        aftermath="The neighbours of {dead} notice at once that their connections have broken, and replace "
+        "it from their passive views. Messages still reach every living peer.",
     )  # fmt: skip
 
     active: int = parameter(5, "active view size (2 forms rings)", least=3)

@@ -227,6 +227,8 @@ class RandomWalks(UnstructuredOverlay):
         wins="messages_per_hit", pays="latency p90", against="flooding",
         scene={"nodes": 32, "copies": 3, "walkers": 2}, kill="peer-3",
         events=("drops the neighbour peer-3", "adds the neighbour"),
+        aftermath="A peer whose walker cannot reach {dead} drops that link, and sends the walker to another "
+        "neighbour. Keys have copies on other peers, so searches still find them.",
     )  # fmt: skip
 
     walkers: int = parameter(16, "walkers per search", least=1, most=1000)

@@ -105,6 +105,8 @@ class RingOverlay(Architecture):
     tradeoff = Tradeoff(
         wins="links", pays="hops", against="chord", kill="peer-3",
         events=("notices that peer-3 is gone", "as its successor instead of peer-3"),
+        aftermath="The predecessor of {dead} links to the next peer, which closes the ring and inherits the "
+        "keys. Lookups then pass along the repaired ring.",
     )  # fmt: skip
 
     nodes: int = parameter(16, "peers", least=1)

@@ -177,6 +177,8 @@ class RumourMongering(Architecture):
     tradeoff = Tradeoff(
         wins="messages_per_delivery", pays="seconds_to_last", against="anti_entropy", kill="peer-3",
         events=("notices that peer-3 is gone", "instead of peer-3"),
+        aftermath="There is no structure to repair. Peers go on telling random others, so the rumour "
+        "spreads around {dead}. A client that called {dead} tries another peer.",
     )  # fmt: skip
 
     nodes: int = parameter(16, "peers", least=1)

@@ -193,8 +193,10 @@ class TwoComputers(Architecture):
         "unanswered": "letters that were not answered in time",
     }
     tradeoff = Tradeoff(
-        wins="unknown", unmeasured="the ease of programming", against="two_computers:waiting=hold",
-        kill="b-0", events=("notices that b is gone", "failed"),
+        wins="unknown", unmeasured="is harder to program", against="two_computers:waiting=hold", kill="b-0",
+        events=("notices that b is gone", "failed"),
+        aftermath="Each computer needs the other for its users' work, so operations fail on both sides "
+        "until {dead} is revived.",
     )  # fmt: skip
 
     waiting: Waiting = parameter(

@@ -30,8 +30,10 @@ class Microservices(Architecture):
         "customers can check out while fulfilment or the queue is down",
     )
     tradeoff = Tradeoff(
-        wins="modules that restart together", pays="latency p50", against="client_server",
-        kill="payments-0", events=("notices that payments is gone", "failed"),
+        wins="modules that restart together", pays="latency p50", against="client_server", kill="payments-0",
+        events=("notices that payments is gone", "failed"),
+        aftermath="Only checkouts need {dead}, so they wait and then time out. Customers can still browse, "
+        "because the other services have their own processes and data.",
     )  # fmt: skip
 
     data: Literal["separate", "shared"] = parameter(

@@ -81,6 +81,8 @@ class ServiceChain(Architecture):
     tradeoff = Tradeoff(
         wins="saturation throughput", pays="latency p50", against="service_chain:together=true",
         kill="service-2", events=("notices that service-2 is gone", "failed"),
+        aftermath="Every request passes through every service, so all requests fail until {dead} is "
+        "revived.",
     )  # fmt: skip
 
     services: int = parameter(5, "services that a request passes through", least=1, most=1000)

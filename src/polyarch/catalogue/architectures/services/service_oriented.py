@@ -362,6 +362,8 @@ class ServiceOriented(Architecture):
         wins="failed", pays="cores", against="service_oriented:instances=1", scene={"weather": "python"},
         measured={"fault": "crash:datetime-0@1-3"}, kill="datetime-0",
         events=("notices that datetime-0 is gone", "instead of datetime-0"),
+        aftermath="The portal was bound to {dead}. When a call fails, it binds to another instance from the "
+        "registry and retries, so users hardly notice.",
     )  # fmt: skip
 
     instances: int = parameter(2, "instances of each service in Python", least=1, most=1000)

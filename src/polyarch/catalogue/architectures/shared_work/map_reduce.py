@@ -222,6 +222,8 @@ class MapReduce(Architecture):
         wins="latency p50", pays="wasted", against="map_reduce:backup=0", scene={"slow": 4, "clients": 1},
         measured={"duration": 30}, kill="worker-5",
         events=("notices that worker-5 is gone", "gives up on worker-5"),
+        aftermath="The master gives up on {dead}, and assigns its tasks to other workers. A task can safely "
+        "run twice, so the job only takes longer.",
     )  # fmt: skip
 
     nodes: int = parameter(10, "workers", least=1)

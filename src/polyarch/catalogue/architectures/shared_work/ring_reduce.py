@@ -45,6 +45,8 @@ class RingReduce(Architecture):
     tradeoff = Tradeoff(
         wins="sum_s", pays="messages per operation", against="server_reduce", kill="machine-3",
         events=("notices that machine-3 is gone", "failed"),
+        aftermath="Every part of the vector must pass through every machine, so no sum can be completed "
+        "until {dead} is revived.",
     )  # fmt: skip
 
     nodes: int = parameter(8, "number of machines, each with a vector", least=1)

@@ -72,6 +72,8 @@ class ServerReduce(Architecture):
     tradeoff = Tradeoff(
         wins="messages per operation", pays="sum_s", against="ring_reduce", kill="server-0",
         events=("notices that the server is gone",),
+        aftermath="Only the server adds the vectors, so the machines wait, and none gets a sum until it is "
+        "revived.",
     )  # fmt: skip
 
     nodes: int = parameter(8, "number of machines, each with a vector", least=1)

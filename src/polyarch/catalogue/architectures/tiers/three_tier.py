@@ -28,6 +28,8 @@ class ThreeTier(Architecture):
     tradeoff = Tradeoff(
         wins="saturation throughput", pays="latency p50", against="client_server", kill="logic-0",
         events=("notices that logic is gone", "failed"),
+        aftermath="Each tier has a single process. The front still accepts requests, but cannot answer them "
+        "without the logic, so they fail until it is revived.",
     )  # fmt: skip
 
     data_servers: int = parameter(

@@ -366,6 +366,8 @@ class TwoTier(Architecture):
     tradeoff = Tradeoff(
         wins="messages per operation", pays="saturation throughput", against="two_tier:split=d",
         kill="server-0", events=("notices that the server is gone", "failed"),
+        aftermath="The data is on the server, so operations that need it fail until it is revived. "
+        "Acknowledged changes are safe on its disk.",
     )  # fmt: skip
 
     split: Split = parameter(

@@ -30,7 +30,19 @@ from typing import Any
 
 from polyarch.catalogue.blocks.stores.batcher import Batcher
 from polyarch.catalogue.blocks.stores.replicas import NotLeader
-from polyarch.core import Failure, Future, Node, Record, Refused, Timeout, Unreachable, gather, rpc, settle
+from polyarch.core import (
+    Failure,
+    Future,
+    Node,
+    Picture,
+    Record,
+    Refused,
+    Timeout,
+    Unreachable,
+    gather,
+    rpc,
+    settle,
+)
 
 PATIENCE = 1.5
 
@@ -107,6 +119,11 @@ class Monitor(Node):
             self.heard.update(dict.fromkeys(view.members, self.now))  # until they have received it
             self.changing.set(None)
             self.changing = None
+
+    def picture(self) -> Picture:
+        gone = " and ".join(server for server in self.servers if server not in self.view.members)
+        news = f"misses the pings of {gone}, and announces a group without {gone}" if gone else ""
+        return Picture(knows={"member": self.view.members}, state={"epoch": self.view.epoch}, news=news)
 
 
 class Safeguards(Record):

@@ -423,6 +423,8 @@ class Quorum(Guarded):
     tradeoff = Tradeoff(
         wins=VITAL, pays="messages per operation", against="single_server", kill="server-0",
         events=("notices that server-0 is gone", "instead of server-0"),
+        aftermath="Each key has several replicas, and the living ones still make up the quorums for reads "
+        "and writes. Clients turn to another server, and no election is needed.",
     )  # fmt: skip
 
     servers: int = parameter(5, "servers on the ring", least=1)

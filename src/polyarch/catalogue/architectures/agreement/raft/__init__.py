@@ -63,6 +63,8 @@ class RaftStore(Guarded):
     tradeoff = Tradeoff(
         wins=VITAL, pays="messages per operation", against="single_server", kill="leader",
         events=("times out, and asks for votes", "becomes leader"),
+        aftermath="Only a leader serves clients, so they wait and retry. A follower misses the heartbeats, "
+        "and wins an election. It has every committed write, because a majority stored each of them.",
     )  # fmt: skip
 
     servers: int = parameter(5, "servers of the cluster, of which a majority must be alive", least=1)

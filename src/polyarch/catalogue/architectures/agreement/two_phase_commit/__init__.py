@@ -32,6 +32,7 @@ from polyarch.catalogue.blocks.stores.safeguards import Guarded
 from polyarch.core import (
     Failure,
     Node,
+    Picture,
     Record,
     Refused,
     System,
@@ -244,6 +245,17 @@ class Shard(Node):
         now = len(self.working) + len(self.prepared)
         return Doubt(max([self.longest, *times]), self.account_seconds, now, self.lost)
 
+    def picture(self) -> Picture:
+        blocked = [work for work in self.prepared.values() if self.now - work.since > self.ask_every]
+        locked = sum(len(work.changes) for work in self.prepared.values()) if self.locking else 0
+        news = "has voted yes and is in doubt: it must keep its locks until it learns the decision"
+        return Picture(
+            role="in doubt" if self.prepared else "",
+            state={"accounts locked in doubt": locked},
+            news=news if blocked else "",
+            fleeting=True,
+        )
+
 
 # -- the coordinator ---------------------------------------------------------------------------------------
 
@@ -388,8 +400,12 @@ class TwoPhaseCommit(Guarded):
         "lost_updates": "committed changes of accounts that another transaction overwrote",
     }
     tradeoff = Tradeoff(
-        wins="wrong_totals", pays="messages per operation", against="sagas", scene={"totals": 0.1},
-        kill="coordinator-0", events=("notices that the coordinator is gone",),
+        wins="wrong_totals", pays="messages per operation", against="sagas",
+        scene={"totals": 0.1, "rate": 20}, measured={"rate": 100}, kill="coordinator-0", when="in doubt",
+        events=("notices that the coordinator is gone", "has voted yes and is in doubt"),
+        aftermath="Every transaction needs the coordinator, so clients wait and retry. A shard that has "
+        "voted yes is in doubt: it may neither commit nor abort alone, and keeps its accounts locked until "
+        "the coordinator returns. A shard that has not voted aborts.",
     )  # fmt: skip
     Safeguards = Safeguards
 

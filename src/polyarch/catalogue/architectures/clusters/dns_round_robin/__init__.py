@@ -40,6 +40,7 @@ from polyarch.core import (
     Future,
     Http,
     Over,
+    Picture,
     Record,
     Refused,
     Request,
@@ -129,6 +130,11 @@ class NameServer(Dns):
         """Its counters."""
         return DnsStats(self.asked, self.asked)
 
+    def picture(self) -> Picture:
+        down = " and ".join(self.down)
+        news = f"leaves {down} out of its answers after a failed health check" if down else ""
+        return Picture(knows={"server": [one for one in self.servers if one not in self.down]}, news=news)
+
 
 # -- the resolvers ------------------------------------------------------------------------------------------
 
@@ -180,6 +186,11 @@ class Resolver(Dns):
     async def told(self) -> DnsStats:
         """Its counters."""
         return DnsStats(self.asked, self.passed_on)
+
+    def picture(self) -> Picture:
+        records = (record for kept in self.cache.kept.values() for record in kept.reply.answers)
+        first = next((record.node for record in records if record.kind == "SRV"), None)
+        return Picture(links={"cached address": first})
 
 
 # -- the clients --------------------------------------------------------------------------------------------
@@ -267,9 +278,13 @@ class DnsRoundRobin(Architecture):
         "sent_to_dead": "share of the requests that were sent to a dead server",
     }
     tradeoff = Tradeoff(
-        pays="failed", unmeasured="the load on the front of the cluster", against="application_switch",
-        scene={"answers": 1}, measured={"fault": "crash:server-1@1-3"}, kill="server-1",
-        events=("notices that server-1 is gone", "failed"),
+        pays="failed", unmeasured="needs no switch that all requests pass through",
+        against="application_switch", scene={"answers": 1}, measured={"fault": "crash:server-1@1-3"},
+        kill="server-1",
+        events=("failed", "leaves server-1 out of its answers", "as its cached address instead of server-1"),
+        aftermath="The name server stops giving out {dead} after its next health check, but it cannot "
+        "withdraw earlier answers. A resolver that has cached this address keeps sending its clients there "
+        "until the TTL of 5 s ends. The failures stop when the last such resolver has asked again.",
     )  # fmt: skip
 
     servers: int = parameter(4, "servers behind the name", least=1, most=1000)

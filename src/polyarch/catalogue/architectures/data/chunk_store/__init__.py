@@ -186,6 +186,8 @@ class ChunkStore(Architecture):
     tradeoff = Tradeoff(
         wins="fullest_share", pays="cores", against="chunk_store:nodes=3", kill="server-1",
         events=("notices that server-1 is gone", "instead of server-1"),
+        aftermath="Each chunk has replicas on other servers, so a client that finds {dead} gone reads "
+        "another replica. Some operations take longer.",
     )  # fmt: skip
 
     nodes: int = parameter(9, "servers", least=1)

@@ -370,9 +370,10 @@ class Sharded(Guarded):
         "refused": "requests to shards that did not own the key, since their last start",
     }
     tradeoff = Tradeoff(
-        wins="saturation throughput", pays="cores", against="single_server",
-        measured={"handler_cost": "1ms"}, kill="shard-1",
-        events=("notices that shard-1 is gone", "failed"),
+        wins="saturation throughput", pays="cores", against="single_server", measured={"handler_cost": "1ms"},
+        kill="shard-1", events=("notices that shard-1 is gone", "failed"),
+        aftermath="Each key is on one shard only. Operations on the keys of {dead} are retried for some "
+        "seconds, and then fail. The other keys are not affected.",
     )  # fmt: skip
     Safeguards = Safeguards
 

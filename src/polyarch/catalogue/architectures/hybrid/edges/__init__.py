@@ -485,6 +485,8 @@ class Edges(Architecture):
     tradeoff = Tradeoff(
         wins="latency p50", pays="outdated", against="client_server", scene={"rate": 200}, kill="edge-1",
         events=("notices that edge-1 is gone", "instead of edge-1"),
+        aftermath="Readers know more than one edge, so those of {dead} turn to another one. It may be "
+        "farther away, and must fetch what it has not cached from the origin.",
     )  # fmt: skip
 
     edges: int = parameter(4, "caches, in different regions", least=1, most=1000)

@@ -69,6 +69,8 @@ class Swarm(Architecture):
     tradeoff = Tradeoff(
         wins="last_client_s", pays="first_client_s", against="tree", kill="peer-3",
         events=("drops the unchoked neighbour peer-3", "becomes seed"),
+        aftermath="The neighbours of {dead} drop it, and get their pieces from other peers. The other "
+        "downloads go on, because the origin still has every piece.",
     )  # fmt: skip
 
     nodes: int = parameter(16, "clients that want the file", least=1)

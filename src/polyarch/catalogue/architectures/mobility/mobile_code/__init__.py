@@ -355,8 +355,11 @@ class MobileCode(Architecture):
         "intruders_done": "hostile programs that ended by themselves",
     }
     tradeoff = Tradeoff(
-        wins="payload", unmeasured="safety", against="mobile_code:paradigm=client-server", kill="site-3",
+        wins="payload", unmeasured="makes each site run foreign code",
+        against="mobile_code:paradigm=client-server", kill="site-3",
         events=("notices that site-3 is gone", "failed"),
+        aftermath="A survey must visit every site, so each one fails while {dead} is down. The program does "
+        "not return a partial result.",
     )  # fmt: skip
 
     paradigm: Paradigm = parameter("remote-evaluation", "what moves")

@@ -67,9 +67,12 @@ class EncryptedChord(ChordRing):
     )
     metrics = {**ChordRing.metrics, **SEALED}
     tradeoff = Tradeoff(
-        pays="bytes per operation", unmeasured="security", against="chord",
+        pays="bytes per operation", unmeasured="keeps out peers without a certificate", against="chord",
         scene={"nodes": 24, "successors": 3, "bits": 12}, kill="peer-3",
         events=("notices that peer-3 is gone", "as its successor instead of peer-3"),
+        aftermath="As in Chord, the predecessor of {dead} takes the next peer of its successor list, and "
+        "that peer inherits the keys. Lookups that meet {dead} take another route, and each new link first "
+        "needs a handshake.",
     )  # fmt: skip
 
     authority: Authority | None = None

@@ -445,6 +445,9 @@ class KademliaNetwork(Architecture):
         wins="upkeep", pays="messages per operation", against="chord",
         scene={"nodes": 24, "k": 3, "alpha": 2, "bits": 12}, kill="peer-3",
         events=("notices that peer-3 is gone", "as its closest contact instead of peer-3"),
+        aftermath="A lookup asks several peers at a time, so it goes on around {dead}, and the next closest "
+        "peer answers for its keys. A peer replaces the dead contact only after its own calls to it have "
+        "failed.",
     )  # fmt: skip
 
     nodes: int = parameter(16, "peers", least=1)

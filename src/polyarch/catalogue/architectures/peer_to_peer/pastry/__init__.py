@@ -475,13 +475,20 @@ class Pastry(Joining):
         return len(self.known())
 
     def picture(self) -> Picture:
+        drawn = {"leaf-set member": self.leaves} if self.leaf_count <= 4 else {}  # more would hide the ring
         return Picture(
             ring=self.me.id / (1 << self.bits),
             owns=self.leaves.arc(),
-            links={"successor": self.leaves.next_up()},
+            links={"successor": self.leaves.next_up(), **drawn},
             knows={"leaf set": self.leaves, **{f"row {i}": row for i, row in enumerate(self.table.rows)}},
-            state={"identifier": self.me.id},
+            state={"identifier": in_digits(self.me.id, self.bits, self.b), "as a number": self.me.id},
         )
+
+
+def in_digits(identifier: int, bits: int, b: int) -> str:
+    """The first digits of an identifier in base 2^b, in which routing compares prefixes."""
+    digits = [f"{identifier >> shift & (1 << b) - 1:x}" for shift in range(bits - b, -1, -b)]
+    return ("" if b <= 4 else ".").join(digits[:8])
 
 
 class PastryPeer(StoringPeer, Pastry):
@@ -523,7 +530,7 @@ class PastryClient(DhtClient):
 
 
 class PastryOverlay(Architecture):
-    """Structured overlay: routing by prefix to the numerically closest peer, through near ones."""
+    """Structured overlay: each hop matches a longer prefix of the key, up to the numerically closest peer."""
 
     name = "pastry"
     source = "Rowstron and Druschel, Pastry, Middleware 2001"
@@ -533,7 +540,11 @@ class PastryOverlay(Architecture):
     tradeoff = Tradeoff(
         wins="links", pays="hops", against="static_peers",
         scene={"nodes": 24, "b": 2, "leaves": 4, "neighbours": 4, "bits": 12}, kill="peer-3",
-        events=("notices that peer-3 is gone", "as its successor instead of peer-3"),
+        events=("notices that peer-3 is gone", "drops the leaf-set member peer-3",
+                "takes over keys from peer-3"),
+        aftermath="The peers that have {dead} in their leaf sets drop it, and refill the sets from their "
+        "other leaves. Its two neighbours on the ring divide its keys, because a key belongs to the "
+        "numerically closest peer. Lookups that meet {dead} take another route.",
     )  # fmt: skip
 
     nodes: int = parameter(16, "peers", least=1)
@@ -558,7 +569,9 @@ class PastryOverlay(Architecture):
         return too_many_copies(job, self.replicas, self.leaves // 2 + 1, f"--leaves {self.leaves}")
 
     def locate(self, key: int | str) -> tuple[float, str]:
-        return located(key, self.bits)
+        turn, place = located(key, self.bits)
+        digits = in_digits(int(place), self.bits, self.b)
+        return turn, f"{digits} ({place})" if self.bits <= 12 else digits  # messages have the number
 
     def build(self, system: System) -> None:
         if not self.keep_alive and self.formation == "joined" and self.nodes > 1:

@@ -92,6 +92,8 @@ class Functions(OnDemand):
     tradeoff = Tradeoff(
         wins="cost_ratio", pays="cold_share", scene={"keep": 2, "rate": 1}, measured={"duration": 200},
         kill="gateway-0", events=("notices that gateway is gone", "failed"),
+        aftermath="Every request passes through the gateway, which also starts the functions. All requests "
+        "fail until it is revived.",
     )  # fmt: skip
 
     steps: int = parameter(1, "functions that a request needs, one after another", least=1, most=100)
