@@ -39,7 +39,7 @@ def drawn_links(page):
         """() => { const { system, model: { nodes } } = polyarch.now;
         return system.links.map(({ from, to }) => [nodes.name(from), nodes.name(to)]) }"""
     )
-    return {tuple(pair) for pair in pairs}
+    return {tuple("origin-0" if name == "origin" else name for name in pair) for pair in pairs}
 
 
 def spots(page):

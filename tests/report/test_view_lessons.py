@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 import polyarch as pa
-from polyarch.catalogue.architectures.peer_to_peer.pastry import in_digits
+from polyarch.catalogue.blocks.overlays.ring import in_digits
 from polyarch.cli.questions import nearest_topics, topic_of
 from polyarch.core.picture import Snapshot
 from polyarch.experiment import catalogue
@@ -65,6 +65,13 @@ def test_events_use_the_names_of_the_picture():
 @pytest.mark.parametrize("name", ["token_ring", "paxos", "cyclon", "dns_round_robin"])
 def test_routine_changes_are_not_listed(name):
     assert lines(recorded(name)) == []
+
+
+def test_a_routine_change_is_listed_if_it_concerns_the_dead():
+    told = lines(recorded("dns_round_robin", "crash:server-1@1", duration=3, ttl=1, answers=1))
+    cached = [line for line in told if "cached address" in line]
+    assert cached
+    assert all("server-1" in line for line in cached)
 
 
 def test_failures_that_go_on_are_not_told_as_finished_or_counted_twice():

@@ -117,7 +117,7 @@ class LivePage extends RunPage {
     const real = performance.now(), since = this.timed;
     if (since && since.speed === speed && real - since.real < 2000) return;
     const share = speed && since?.speed === speed ? (now - since.now) / (1000 * speed * (real - since.real)) : 1;
-    this.find("behind").textContent = share < 0.8 ? `(the simulation reaches only ${Math.round(100 * share)} % of this speed)` : "";
+    this.find("behind").textContent = share < 0.8 ? `runs at only ${Math.round(100 * share)} % of the chosen speed` : "";
     this.timed = { now, real, speed };
   }
 

@@ -17,7 +17,7 @@ export class Nodes {
     this.pictured = pictures.nodes.map((address, i) => {
       const part = pictures.parts[i], id = named.has(part) ? this.list.length : part;
       named.add(part);
-      this.list[id] = blank(address, part);
+      this.list[id] = blank(address === parts[part].name ? model.label(part) : address, part);
       this.byAddress.set(address, id);
       return id;
     });

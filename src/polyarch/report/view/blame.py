@@ -9,10 +9,14 @@ from __future__ import annotations
 import bisect
 import dataclasses
 import itertools
+import math
+from collections.abc import Sequence
 
-from polyarch.experiment.recording.format import Run
+from polyarch.experiment.recording.format import Disturbance, Run
 from polyarch.experiment.trial.aggregate import silence
 
+_ONGOING = 1_000_000
+"""Failures are taken to go on for at least this many microseconds after the last one."""
 _LATELY = 250_000
 """The least time before a fault, in microseconds, by which the system's health is judged."""
 
@@ -92,6 +96,13 @@ class Blame:
             and (takeover is None or end <= takeover or o.begin[i] < takeover - self._lately)
         ]
 
+    def goes_on(self, incident: Incident, failed: Sequence[int]) -> bool:
+        """Whether a fault lasts, and the time since its last failure is no longer than earlier pauses."""
+        if incident.end is not None or len(failed) < 2:
+            return False
+        usual = (max(failed) - min(failed)) / (len(failed) - 1)
+        return self.run.duration - max(failed) <= max(_ONGOING, 5 * usual)
+
     def already_dead(self, incident: Incident) -> list[int]:
         """The processes that were dead when a fault stopped the system until the next repair.
         Their deaths may share the blame, as when a majority is lost."""
@@ -138,3 +149,19 @@ class Blame:
             return False
         recent = slice(bisect.bisect_left(self.ends, since), bisect.bisect_right(self.ends, at))
         return any(begin >= incident.start for begin in self._begins[recent])
+
+
+def median_between(values: Sequence[int]) -> tuple[int, int] | None:
+    """A range that contains the median with about 95 % confidence: by the ranks of sorted values.  None: too
+    few values."""
+    n = len(values)
+    if n < 8:
+        return None
+    low = math.floor(n / 2 - 0.98 * math.sqrt(n))
+    return values[max(0, low)], values[min(n - 1, n - 1 - low)]
+
+
+def is_alike(incident: Incident, d: Disturbance) -> bool:
+    """Whether it is the same fault, for other processes, or for the same links in the other direction."""
+    same = not d.to or set(d.who) == set(incident.to) or set(d.who) == set(incident.who)
+    return same and d.kind != "load"

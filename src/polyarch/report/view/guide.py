@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from polyarch.core import Tradeoff
 from polyarch.core.picture import Snapshot
 from polyarch.experiment.recording.format import Disturbance, Run
-from polyarch.report.view.telling import OFFICES
+from polyarch.report.view.structure import OFFICES
 from polyarch.runtimes.faults.spec import LEADER
 
 

@@ -9,6 +9,8 @@ from collections.abc import Iterator
 
 from polyarch.experiment.recording.format import Change, Run
 
+OFFICES = ("head", "tail", "primary", "superpeer")
+"""Roles in pictures that say more than ``leader``."""
 _FEW = 60
 """The most changes that are all listed."""
 _MOST = 200
@@ -87,10 +89,11 @@ def repairs(run: Run) -> list[Change]:
     struck = {
         node: first_fault[part] for node, part in zip(pictures.nodes, pictures.parts) if part in first_fault
     }
+    struck |= {run.parts[part].name: at for part, at in first_fault.items()}  # also those without a picture
     return [
         change
         for change in _events(run)
-        if any(struck[word] <= change.at for word in re.findall(r"[^\s,]+", change.says) if word in struck)
+        if any(struck[word] <= change.at for word in re.findall(r"[^\s,;]+", change.says) if word in struck)
     ]
 
 
@@ -99,3 +102,11 @@ def _events(run: Run) -> list[Change]:
     until = run.duration if run.violated is None else run.violated.at
     events = (change for change in run.pictures.changes if change.says and change.at <= until)
     return sorted(events, key=lambda change: change.at)
+
+
+def role_at(run: Run, part: int, at: int) -> str:
+    """The role that the picture of a process shows at a time; empty if it shows none."""
+    pictures = run.pictures
+    own = (one for one in pictures.changes if pictures.parts[one.node] == part and one.at <= at)
+    last = max(own, key=lambda change: change.at, default=None)
+    return last.picture.role if last else ""

@@ -15,12 +15,12 @@ from collections.abc import Sequence
 
 import msgspec
 
-from polyarch.experiment.recording.format import CALL, FAILURE, ONEWAY, Disturbance, Run, Violated
+from polyarch.experiment.recording.format import CALL, FAILURE, ONEWAY, Run, Violated
 from polyarch.experiment.results.evidence import broken
-from polyarch.report.view.blame import Blame, Incident
+from polyarch.report.view.blame import Blame, Incident, is_alike, median_between
 from polyarch.report.view.misreads import claim
 from polyarch.report.view.reactions import Reactions, reactions_in
-from polyarch.report.view.structure import chosen_changes, lines_of, repairs
+from polyarch.report.view.structure import OFFICES, chosen_changes, lines_of, repairs, role_at
 from polyarch.runtimes.faults.kinds import FAULTS, SECONDS
 
 _TOGETHER = 20_000
@@ -45,14 +45,21 @@ _THINGS = {
 }  # fmt: skip
 _NOUNS = ("broker", "coordinator", "front", "index", "monitor", "resource", "server", "switch", "tracker")
 """Roles that take an article if they have a single process."""
-_COUNTABLE = ("broadcast", "download", "lookup", "read", "request", "search", "transfer", "write")
+_COUNTABLE = (
+    "broadcast",
+    "download",
+    "get",
+    "lookup",
+    "put",
+    "read",
+    "request",
+    "search",
+    "transfer",
+    "write",
+)
 """Names of operations that are also nouns."""
-_LATELY = 1_000_000
-"""Failures are taken to go on for at least this many microseconds after the last one."""
 VOTES = ("request_vote", "pre_vote", "election", "prepare")
 """Messages by which a process becomes a candidate in an election."""
-OFFICES = ("head", "tail", "primary", "superpeer")
-"""Roles in pictures that say more than ``leader``."""
 _WHEN = {"crash": "died", "pause": "was paused", "partition": "was cut off", "skew": "had a wrong clock"}
 
 
@@ -96,14 +103,6 @@ def process_names(run: Run) -> dict[str, str]:
     return {part.name: named([i]) for i, part in enumerate(run.parts) if part.role != "client"}
 
 
-def role_at(run: Run, part: int, at: int) -> str:
-    """The role that the picture of a process shows at a time; empty if it shows none."""
-    pictures = run.pictures
-    own = (one for one in pictures.changes if pictures.parts[one.node] == part and one.at <= at)
-    last = max(own, key=lambda change: change.at, default=None)
-    return last.picture.role if last else ""
-
-
 def seconds(us: float) -> str:
     """A duration with at most three digits: ``0.46 s``, ``3.1 ms``, ``850 µs``."""
     for unit, size in (("s", 1e6), ("ms", 1e3), ("µs", 1.0)):
@@ -145,7 +144,7 @@ class _Teller:
                 last is not None and bool(d.to) and (set(d.who), set(d.to)) == (set(last.to), set(last.who))
             )
             together = _BOTH_WAYS if back else _TOGETHER
-            if last is None or d.start - last.start > together or not _alike(last, d):
+            if last is None or d.start - last.start > together or not is_alike(last, d):
                 found.append(Incident(d.kind, d.who, d.to, d.start, d.end, d.amount))
                 continue
             last.both_ways |= back
@@ -280,7 +279,7 @@ class _Teller:
         o = self.run.operations
         before = sorted(self.took[i] for i in self.blame.good if o.end[i] <= incident.start)
         after = sorted(self.took[i] for i in self.blame.hit(incident))
-        a, b = _median_between(before), _median_between(after)
+        a, b = median_between(before), median_between(after)
         if a is None or b is None:
             return ""
         if b[0] > a[1]:
@@ -457,7 +456,7 @@ class _Teller:
             why = ", ".join(code for code, _ in codes)
             last = f" until {max(failed) / 1e6:.2f} s" if len(lost) > 1 else ""
             text = f"{_count(len(lost), 'operation')} failed{last} ({why})"
-            if self._goes_on(incident, failed):
+            if self.blame.goes_on(incident, failed):
                 count = _count(len(lost), "operation")
                 text = f"{count} failed, and the failures lasted until the end ({why})"
                 if self.latest:
@@ -465,13 +464,6 @@ class _Teller:
             self._add(min(failed), text, "bad", incident.start)
         if gap and gap[1] in self.blame.ends and not any(run.operations.end[i] > gap[1] for i in lost):
             self._add(gap[1], "operations succeed again", "good", incident.start)
-
-    def _goes_on(self, incident: Incident, failed: Sequence[int]) -> bool:
-        """Whether a fault lasts, and the time since its last failure is no longer than earlier pauses."""
-        if incident.end is not None or len(failed) < 2:
-            return False
-        usual = (max(failed) - min(failed)) / (len(failed) - 1)
-        return self.run.duration - max(failed) <= max(_LATELY, 5 * usual)
 
     def _is_one_way(self, incident: Incident) -> bool:
         """Whether no link in the other direction was cut at about the same time."""
@@ -598,22 +590,6 @@ class _Teller:
         at = min(max(at, begin), end)
         begin = incident.start if begin - 40_000 < incident.start < begin else begin
         return max(0, begin - 12_000), end + 12_000, at, -1
-
-
-def _alike(incident: Incident, d: Disturbance) -> bool:
-    """Whether it is the same fault, for other processes, or for the same links in the other direction."""
-    same = not d.to or set(d.who) == set(incident.to) or set(d.who) == set(incident.who)
-    return same and d.kind != "load"
-
-
-def _median_between(values: Sequence[int]) -> tuple[int, int] | None:
-    """A range that contains the median with about 95 % confidence: by the ranks of sorted values.  None: too
-    few values."""
-    n = len(values)
-    if n < 8:
-        return None
-    low = math.floor(n / 2 - 0.98 * math.sqrt(n))
-    return values[max(0, low)], values[min(n - 1, n - 1 - low)]
 
 
 def amount_in_words(incident: Incident) -> str:

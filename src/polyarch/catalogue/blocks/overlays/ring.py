@@ -60,3 +60,16 @@ class Ring:
             at = successor_index(self._places, identifier(key, 64))
             self._known[key] = list(dict.fromkeys(self._owners[at:] + self._owners[:at]))
         return self._known[key]
+
+
+def in_digits(identifier: int, bits: int, b: int) -> str:
+    """The first digits of an identifier in base 2^b, in which routing compares prefixes."""
+    digits = [f"{identifier >> shift & (1 << b) - 1:x}" for shift in range(bits - b, -1, -b)]
+    return ("" if b <= 4 else ".").join(digits[:8])
+
+
+def located_in_digits(key: int | str, bits: int, b: int) -> tuple[float, str]:
+    """Like ``located``, in base 2^b.  A short identifier is followed by its number, which messages show."""
+    turn, place = located(key, bits)
+    digits = in_digits(int(place), bits, b)
+    return turn, f"{digits} ({place})" if bits <= 12 else digits

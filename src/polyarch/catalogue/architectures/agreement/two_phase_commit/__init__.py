@@ -251,7 +251,7 @@ class Shard(Node):
         news = "has voted yes and is in doubt: it must keep its locks until it learns the decision"
         return Picture(
             role="in doubt" if self.prepared else "",
-            state={"accounts locked in doubt": locked},
+            state={"locks": locked},
             news=news if blocked else "",
             fleeting=True,
         )

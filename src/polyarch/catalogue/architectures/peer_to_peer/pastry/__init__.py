@@ -33,6 +33,7 @@ from polyarch.catalogue.architectures.peer_to_peer.pastry.prefix import (
     Near,
     RoutingTable,
     gap,
+    picture_of,
     shared,
 )
 from polyarch.catalogue.blocks.overlays.asking import survey
@@ -41,7 +42,7 @@ from polyarch.catalogue.blocks.overlays.forming import formed, until_joined
 from polyarch.catalogue.blocks.overlays.joining import Joining, enter, recover
 from polyarch.catalogue.blocks.overlays.lost import remember, try_lost_one
 from polyarch.catalogue.blocks.overlays.overlay import TALLY, NotAMember, Peer, figures, ring_of
-from polyarch.catalogue.blocks.overlays.ring import located
+from polyarch.catalogue.blocks.overlays.ring import located_in_digits
 from polyarch.catalogue.blocks.overlays.storing import StoringPeer
 from polyarch.core import (
     Architecture,
@@ -475,20 +476,7 @@ class Pastry(Joining):
         return len(self.known())
 
     def picture(self) -> Picture:
-        drawn = {"leaf-set member": self.leaves} if self.leaf_count <= 4 else {}  # more would hide the ring
-        return Picture(
-            ring=self.me.id / (1 << self.bits),
-            owns=self.leaves.arc(),
-            links={"successor": self.leaves.next_up(), **drawn},
-            knows={"leaf set": self.leaves, **{f"row {i}": row for i, row in enumerate(self.table.rows)}},
-            state={"identifier": in_digits(self.me.id, self.bits, self.b), "as a number": self.me.id},
-        )
-
-
-def in_digits(identifier: int, bits: int, b: int) -> str:
-    """The first digits of an identifier in base 2^b, in which routing compares prefixes."""
-    digits = [f"{identifier >> shift & (1 << b) - 1:x}" for shift in range(bits - b, -1, -b)]
-    return ("" if b <= 4 else ".").join(digits[:8])
+        return picture_of(self.me.id, self.bits, self.b, self.leaves, self.table)
 
 
 class PastryPeer(StoringPeer, Pastry):
@@ -569,9 +557,7 @@ class PastryOverlay(Architecture):
         return too_many_copies(job, self.replicas, self.leaves // 2 + 1, f"--leaves {self.leaves}")
 
     def locate(self, key: int | str) -> tuple[float, str]:
-        turn, place = located(key, self.bits)
-        digits = in_digits(int(place), self.bits, self.b)
-        return turn, f"{digits} ({place})" if self.bits <= 12 else digits  # messages have the number
+        return located_in_digits(key, self.bits, self.b)
 
     def build(self, system: System) -> None:
         if not self.keep_alive and self.formation == "joined" and self.nodes > 1:

@@ -13,6 +13,8 @@ from itertools import pairwise
 from math import inf
 from typing import Generic, Protocol, TypeVar
 
+from polyarch.catalogue.blocks.overlays.ring import in_digits
+from polyarch.core import Picture
 from polyarch.core.randomness import Random
 
 
@@ -282,3 +284,15 @@ class Near(Generic[P]):
             self.peers = tuple(p for p in self.peers if p != peer)
             self.distances.pop(peer.id, None)
         return known
+
+
+def picture_of(own: int, bits: int, b: int, leaves: LeafSet, table: RoutingTable) -> Picture:
+    """A peer in the viewer.  Only a small leaf set is always drawn, because a large one hides the ring."""
+    drawn = {"leaf-set member": leaves} if leaves.half <= 2 else {}
+    return Picture(
+        ring=own / (1 << bits),
+        owns=leaves.arc(),
+        links={"successor": leaves.next_up(), **drawn},
+        knows={"leaf set": leaves, **{f"row {i}": row for i, row in enumerate(table.rows)}},
+        state={"identifier": in_digits(own, bits, b), "as a number": own},
+    )

@@ -378,7 +378,8 @@ class SwimGroup(Architecture):
         events=("adds the suspect peer-3", "considers peer-3 dead"),
         aftermath="A member whose ping gets no answer asks others to try, and then suspects {dead}. The "
         "suspicion spreads with the pings. {dead} cannot refute it, so after a timeout everyone considers "
-        "it dead.",
+        "it dead. "
+        "Clients that ask {dead} itself keep failing.",
     )  # fmt: skip
 
     nodes: int = parameter(16, "peers", least=1)
