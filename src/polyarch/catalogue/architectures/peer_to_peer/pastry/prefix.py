@@ -286,7 +286,7 @@ class Near(Generic[P]):
         return known
 
 
-def picture_of(own: int, bits: int, b: int, leaves: LeafSet, table: RoutingTable) -> Picture:
+def picture_of(own: int, bits: int, b: int, leaves: LeafSet[P], table: RoutingTable[P]) -> Picture:
     """A peer in the viewer.  Only a small leaf set is always drawn, because a large one hides the ring."""
     drawn = {"leaf-set member": leaves} if leaves.half <= 2 else {}
     return Picture(
