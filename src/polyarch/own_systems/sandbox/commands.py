@@ -145,7 +145,7 @@ class Commander:
 
     async def ask(self, do: str, **arguments: Any) -> Any:
         """Execute a command: one of the other side's ``do_`` methods."""
-        if self._listening.done() or self._writer.is_closing():
+        if self._listening.done():
             raise ComponentError(self._why_ended())
         self._asked += 1
         answer = self._waiting[self._asked] = asyncio.get_running_loop().create_future()
