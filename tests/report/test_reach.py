@@ -2,7 +2,10 @@
 
 from types import SimpleNamespace
 
+from msgspec.structs import replace
+
 from polyarch.diagnosis.checks.journey_record import _reached
+from polyarch.diagnosis.findings.gate import gated
 from polyarch.diagnosis.findings.record import Diagnosis, Reached
 from polyarch.diagnosis.oracle import call_records
 from polyarch.diagnosis.oracle.aims import Call
@@ -23,3 +26,10 @@ def test_a_queue_that_is_filled_and_emptied_is_reached():
     write = SimpleNamespace(name="POST /a", seen=seen, samples=[])
     lab = SimpleNamespace(tables=["jobs", "users"], writes=[write])
     assert _reached(lab).tables == {"jobs": ("POST /a",), "users": ()}
+
+
+def test_a_replay_is_not_about_the_writes_that_the_journey_lacks():
+    reached = Reached(missed={"POST /payouts": "it was refused"})
+    found = Diagnosis(system="", front="", requests=(), parts=(), run=None, reached=reached)
+    assert [*gated(found, ()).unjudged] == ["POST /payouts"]
+    assert not gated(replace(found, is_replay=True), ()).unjudged

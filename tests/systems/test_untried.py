@@ -36,8 +36,11 @@ def behind_the_fence(folder, *words):
 
 @pytest.mark.parametrize(("scene", "questions"), [("form", ["POST /payouts"]), ("none", [])])
 def test_a_form_that_could_not_be_sent_is_an_open_question(project, scene, questions):
-    found = pa.break_(project(scene), on="local")
-    assert ([*found.unjudged], found.exit_code) == (questions, 3 if questions else 0), found.text()
+    folder = project(scene)
+    for _ in "explored", "saved":
+        found = pa.break_(folder, on="local")
+        assert ([*found.unjudged], found.exit_code) == (questions, 3 if questions else 0), found.text()
+        shutil.copy(folder / ".polyarch/explored.yaml", folder / "polyarch.yaml")
 
 
 @pytest.mark.parametrize(("scene", "questions"), [("memory", ["POST /theme"]), ("none", [])])

@@ -163,7 +163,7 @@ class _Drafter:
             except (SessionError, Failure, ValueError) as error:
                 drafted.notes.append(journey.writer.links.privacy.mask(f"There are no visits: {error}"))
         if replayed is None or len(replayed.failed) < len(replayed.steps):
-            self._write(settings, journey.writer)
+            self._write(settings | {"untested": showing.untested}, journey.writer)
 
     def _new_folder(self, name: str) -> str:
         return unused(name, [one.name for one in self.drafted.file.parent.glob("*")], "-")

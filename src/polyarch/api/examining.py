@@ -13,6 +13,7 @@ from typing import cast
 import msgspec
 
 from polyarch.api.diagnosis_options import DiagnosisOptions
+from polyarch.api.exploring import with_untested
 from polyarch.api.saving import with_saved_findings
 from polyarch.api.wording import diagnosed, held_against, in_words
 from polyarch.api.writes import WriteTests
@@ -36,9 +37,10 @@ from polyarch.experiment.results import outputs
 from polyarch.experiment.results.base import shown
 from polyarch.experiment.results.files import refuse_foreign, write_file
 from polyarch.experiment.results.targets import Target
+from polyarch.experiment.settings.checks import one_line
 from polyarch.experiment.settings.paths import check_file
 from polyarch.experiment.trial.spec import Question
-from polyarch.own_systems.description.invariants import ignored_in, invariants_in, once_in
+from polyarch.own_systems.description.invariants import ignored_in, invariants_in, once_in, untested_in
 from polyarch.own_systems.description.settings import FILE
 from polyarch.own_systems.requests.job import Requests
 from polyarch.own_systems.system import OwnSystem
@@ -149,6 +151,8 @@ class Examination(DiagnosisOptions):
         writes: WriteTests = WriteTests(),
     ) -> Diagnosis:
         """Diagnose the system.  ``targets``: for its steady load."""
+        with one_line():
+            untested = untested_in(cast("OwnSystem", question.architecture).description)
         writes, question = writes.after_exploring(question, self._scope(question))
         scope, began = self._scope(question), time.monotonic()
         is_named = not getattr(question.job, "is_guessed", True)
@@ -170,7 +174,7 @@ class Examination(DiagnosisOptions):
             return self._with_fix(found, question, left)
 
         def completed(found: Diagnosis) -> Diagnosis:
-            found = writes.explored.added_to(found) if writes.explored else found
+            found = writes.explored.added_to(found) if writes.explored else with_untested(found, untested)
             ignored = ignored_in(cast("OwnSystem", question.architecture).description)
             calls = None if found.moves else without_ignored_gaps(found.calls, ignored)
             expected = judged(of_findings, found.findings or (), unmeasured(found), calls)

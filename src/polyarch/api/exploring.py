@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+from collections.abc import Sequence
 from pathlib import Path
 from typing import cast
 
@@ -11,6 +12,7 @@ from msgspec.structs import replace
 from polyarch.api.showing import Browse, Showing
 from polyarch.core.redaction import redacted
 from polyarch.diagnosis.findings.record import Diagnosis, Reached
+from polyarch.diagnosis.findings.request_names import is_listed
 from polyarch.diagnosis.lab.journey_lab import Source, fresh_copy
 from polyarch.diagnosis.lab.journeys.exploring import explore_the_copy
 from polyarch.diagnosis.lab.journeys.safety import protect_real_data
@@ -50,6 +52,15 @@ def wants_an_exploration(question: Question) -> bool:
     return job.is_guessed and job.journey is None and question.runtime != "cluster"
 
 
+def with_untested(found: Diagnosis, names: Sequence[str]) -> Diagnosis:
+    """The record of a saved exploration, with the writes that it is known to lack."""
+    if found.reached is None:
+        return found
+    left = [name for name in names if not any(is_listed(write, [name]) for write in found.reached.writes)]
+    missed = dict.fromkeys(left, "polyarch.yaml lists it under untested")
+    return replace(found, reached=replace(found.reached, missed=missed))
+
+
 class Exploring(Showing):
     """One use of a system by the explorer, after that of any people."""
 
@@ -66,6 +77,10 @@ class Exploring(Showing):
     def has_writes(self) -> bool:
         """Whether the journey has any."""
         return any(one.writes or one.has_effect for one in (*self.exchanges, *self.exploration.steps))
+
+    @property
+    def untested(self) -> list[str]:
+        return [*map(redacted, self.exploration.missed)]
 
     @property
     def is_worth_keeping(self) -> bool:

@@ -148,6 +148,11 @@ class Showing:
         """The reasons for which the shown requests cannot justify an all-clear."""
         return ["your tests failed, so they may not have shown every write"] if self.has_failed else []
 
+    @property
+    def untested(self) -> list[str]:
+        """The writes that are known to exist, and that the journey lacks."""
+        return []
+
     async def __call__(self, watcher: Watcher) -> None:
         subject, front, self.watcher = watcher.visitor.subject, watcher.front, watcher
         places = {name: subject.programs[f"{name}-0"].port for name in (front, *subject.open_to_users)}
@@ -255,7 +260,9 @@ class Showing:
         wanted = {*SECRET.findall(repr(steps))} - {*writer.variables}
         if secrets := {name: value for name, value in writer.secrets.items() if name in wanted}:
             store(secrets, self.project)
-        text = merged(COMPOSE.text(old) if old.is_file() else "", {"journey": steps})
+        text = merged(
+            COMPOSE.text(old) if old.is_file() else "", {"journey": steps, "untested": self.untested}
+        )
         write_file(folder / self.file, text, outputs.INTERNAL, private=True)
         self.steps = steps
         return steps

@@ -51,14 +51,15 @@ def test_the_saved_journey_replays_elsewhere_and_the_answer_says_what_it_reached
     found = pa.break_(file, on="local", fault_kinds="race", time_limit=0.1)
     assert shown.read_text() == "an earlier recording"
     assert {table for table, writes in found.reached.tables.items() if not writes} == {"fines"}
-    left = f"fines, as well as {len(found.reached.missed)} known requests"
-    assert f"of 5 tables. Not reached: {left}." in reach_sentences(found)[0]
+    assert f"of 5 tables. Not reached: {next(iter(found.reached.missed))}" in reach_sentences(found)[0]
+    assert ", as well as fines." in reach_sentences(found)[0]
     assert "Not reached: /books/*/like (only a script sends it)." in unreached_sentences(found)
 
     shutil.move(tmp_path / ".polyarch/explored.yaml", tmp_path / "polyarch.yaml")
     shutil.rmtree(tmp_path / ".polyarch")
     again = pa.break_(file, on="local", time_limit=0.1)
     assert (again.reached.writes, again.dropped, again.reached.requests) == (found.reached.writes, {}, 0)
+    assert again.reached.missed.keys() == found.reached.missed.keys()
     assert not [gap for gap in again.calls.gaps if "of the journey" in gap.reason]
 
     fewer = replace(again, reached=replace(again.reached, tables=again.reached.tables | {"loans": ()}))

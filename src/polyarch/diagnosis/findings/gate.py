@@ -90,7 +90,7 @@ def _questions(found: Diagnosis) -> Iterator[_Question]:
                 yield _Question(row.name, reason, reason)
     for name, reason in found.dropped.items():
         yield _Question(name, "step", reason)
-    for name, reason in found.reached.missed.items() if found.reached else ():
+    for name, reason in found.reached.missed.items() if found.reached and not found.is_replay else ():
         yield _Question(name, "write", reason)
     for name in found.unreached:
         yield _Question(name, "program", _UNREACHED)

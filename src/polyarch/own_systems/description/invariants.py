@@ -73,6 +73,17 @@ def once_in(description: Description) -> list[str]:
     return requests
 
 
+def untested_in(description: Description) -> list[str]:
+    """The writes that the journey is known to lack.  ``ValueError`` names the line of a mistake."""
+    settings = _settings(description)
+    names = settings.get("untested") or []
+    if not isinstance(names, list) or not all(isinstance(name, str) for name in names):
+        raise ValueError(
+            f"{settings.at('untested')}: untested takes a list of requests, such as [POST /refunds]"
+        )
+    return names
+
+
 def invariants_in(description: Description) -> list[Invariant]:
     """The invariants.  ``ValueError`` names the line of a mistake."""
     settings = _settings(description)

@@ -27,6 +27,7 @@ KEYS = {
     "promises",
     "ignore",
     "once",
+    "untested",
     "migration",
     "read_replica",
     "invariants",

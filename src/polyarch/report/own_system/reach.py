@@ -34,7 +34,7 @@ def reach_sentences(found: Diagnosis) -> list[str]:
     sentences = [f"Tested {counted(len(tested), 'kind')} of write{which}."]
     unwritten = [table for table, writes in reached.tables.items() if not writes]
     if unwritten and reached.missed:
-        sentences.append(f"Not reached: {_some(unwritten)}, as well as {_some([*reached.missed])}.")
+        sentences.append(f"Not reached: {_some([*reached.missed])}, as well as {_some(unwritten)}.")
     elif left := unwritten or [*reached.missed]:
         sentences.append(f"Not reached: {_some(left)}.")
     if failing := [name for name, reason in reached.missed.items() if reason.startswith(_SERVER_ERROR)]:

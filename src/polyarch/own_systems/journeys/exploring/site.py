@@ -92,18 +92,20 @@ class Site:
         self._list_what_was_missed()
 
     def _list_what_was_missed(self) -> None:
-        """If another form of its name has worked, a form is listed with its fields."""
+        """If another form of its route has worked, a form is listed with its fields."""
         missed, sent = self.trail.missed, {name for name, *_ in self._done}
         for name in sent:
             missed.pop(name, None)
             missed.pop(name.split()[1], None)  # a script sends it too
+        routes = sent | {name.partition(" (")[0] for name in sent}
         for form in self._open_forms():
             self._problems.setdefault(form.signature, OUT_OF_BOUNDS)
         for signature, problem in self._problems.items():
             name, *fields = signature
-            if name not in sent:
+            if name not in routes:
                 missed.setdefault(name, problem)
             elif signature not in self._done:
+                missed.pop(name, None)
                 missed[f"{name} with {_some(fields)}"] = problem
         for route, name in self._varying.items():
             if self._unread[route]:

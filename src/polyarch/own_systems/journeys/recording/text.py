@@ -15,6 +15,7 @@ Step = dict[str, Any]
 _LONG = 70
 """Length of a request from which it gets a short name."""
 _COMMENTS = {
+    "untested": "# The explorer could not make these writes. Remove each one that you add to the journey.\n",
     "setup": "# Runs once on each fresh copy.  All users begin with its cookies and captured values.\n",
     "journey": "# What was shown, in its order.  polyarch break tests each write from the state before it.\n",
     "visits": "# Each visit is made by a new user.  A read-back shows whether its write was lost.\n",
@@ -99,7 +100,7 @@ def _with(text: str, key: str, value: Any) -> str:
         margin = " " * documents[-1].start_mark.column if documents else ""
         return text + textwrap.indent(f"\n{_COMMENTS[key]}{dumped({key: value})}", margin)
     name, node = entries[-1]
-    if key == "journey":  # two would not make one
+    if key in ("journey", "untested"):  # two would not make one
         return _with(
             text[: name.start_mark.index].replace(_COMMENTS[key], "") + text[node.end_mark.index :],
             key,
