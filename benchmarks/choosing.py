@@ -44,7 +44,7 @@ def command(file: Path) -> dict[str, float]:
 
 def changes(file: Path) -> dict[str, float]:
     """Move the rate from a tenth to ten times its value."""
-    page, seconds = WhatIf(Options([], {}, {}, survive=False, most_cores=None)), []
+    page, seconds = WhatIf(Options([], {}, {}, most_cores=None)), []
     first = page.estimate(Edit(file.read_text()))
     for factor in 0.1, 0.5, 2, 4, 10:
         began = time.monotonic()
