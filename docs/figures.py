@@ -23,6 +23,8 @@ Rows = Iterator[dict[str, Any]]
 
 APPLICATIONS = {
     "kinto": "Kinto, in Python",
+    "ihatemoney": "I Hate Money, in Python",
+    "template": "the FastAPI template",
     "parse": "Parse Server, in Node.js",
     "wordpress": "WordPress, in PHP",
     "library": "a small library in Spring Boot, written for this",
@@ -83,6 +85,37 @@ def planned_capacity(record: Record) -> Rows:
             "error": "; ".join(
                 f"{100 * (run['predicted_per_s'] / run['per_s'] - 1):+z.0f} %" for run in runs
             ),
+        }
+
+
+def usual_mix(record: Record) -> Rows:
+    """Each run of ``benchmarks/planned_capacity.py --usual-mix --busy``."""
+
+    def size(plan: Record) -> str:
+        return f"{plan['machines']} / {plan['cores']} / {plan['cost']:,.0f}"
+
+    for run in record["capacities"]:
+        live, plan, busy = run.get("per_s"), run.get("predicted_per_s"), run["busy"]
+        change = busy["per_core_per_s"] / run["per_core_per_s"] - 1
+        yield {
+            "application": APPLICATIONS[run["application"]],
+            "live": f"{live:,.0f}" if live else "",
+            "plan": f"{plan:,.0f}" if live else "",
+            "error": f"{100 * (plan / live - 1):+z.0f} %" if live else "",
+            "idle plan": size(run),
+            "busy plan": size(busy),
+            "capacity per core if busy": f"{100 * change:+z.0f} %",
+        }
+
+
+def choosing(record: Record) -> Rows:
+    """The time and the memory for each bundled description."""
+    for one in record["examples"]:
+        yield {
+            "description": f"`{one['example']}.yaml`",
+            "seconds": one["seconds"],
+            "processor seconds": one["processor_s"],
+            "memory, MB": one["memory_mb"],
         }
 
 
@@ -151,7 +184,7 @@ TABLES: dict[str, Callable[[Record], Rows]] = {
     table.__name__: table
     for table in (
         reports, released, planned_capacity, predictions, fidelity, stores, published_sizings, simulator,
-        overlays,
+        overlays, usual_mix, choosing,
     )
 }  # fmt: skip
 
