@@ -172,7 +172,9 @@ def test_an_election_is_told_in_its_order_with_its_causes() -> None:
         r"server-\d becomes leader, because it has the votes of (server-\d, )+server-\d and itself in term 2"
     )
     assert sum(bool(re.fullmatch(won, line)) for line in lines) == 1
-    followed = r"each of server-\d, server-\d and server-\d takes server-\d as its leader, on receiving .*"
+    followed = (
+        r"server-\d takes server-\d as its leader, on receiving .*; the same goes for server-\d and server-\d"
+    )
     assert sum(bool(re.fullmatch(followed, line)) for line in lines) == 1
     assert "operations succeed again" in lines
 

@@ -46,22 +46,22 @@ export class Inspector {
     });
     const facts = view.node < 0 ? [] : this.#facts();
     refill(this.find("state"), facts, () => facts.flatMap(([name, value]) => [element("dt", name), element("dd", value)]));
-    const events = view.node < 0 ? [] : this.page.model.nodes.list[view.node].events.filter(({ at }) => at <= view.at).slice(-EVENTS).reverse().map((event) => this.#renamed(event));
+    const events = view.node < 0 ? [] : this.page.model.nodes.list[view.node].events.filter(({ at }) => at <= view.at).slice(-EVENTS).reverse().map((event) => ({ ...event, text: this.#renamed(event.text) }));
     refill(this.find("own-events"), events, () => events.map(timedLine));
     this.#path();
   }
 
-  /** An event in which the only process of a role has the name that the picture gives it. */
-  #renamed(event) {
+  /** A text in which the only process of a role has the name that the picture gives it. */
+  #renamed(text) {
     const { roles } = this.page.model;
-    return { ...event, text: event.text.replace(/(\S+)-0\b/g, (name, role) => (roles.get(role) === 1 ? role : name)) };
+    return text.replace(/(\S+)-0\b/g, (name, role) => (roles.get(role) === 1 ? role : name));
   }
 
   #facts() {
     const { model, view: { node, at } } = this.page, { nodes } = model;
     const { role, group, links = {}, knows = {}, state = {}, cells, owns } = nodes.picture(node, at);
     const listed = (to) => {
-      const names = [to].flat().filter(Boolean);
+      const names = [to].flat().filter(Boolean).map((name) => this.#renamed(name));
       return names.slice(0, NAMES).join(", ") + (names.length > NAMES ? ` and ${names.length - NAMES} more` : "") || "none";
     };
     const down = { crash: "dead; this was its last state", pause: "paused" }[nodes.state(node, at)];

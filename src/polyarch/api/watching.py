@@ -113,7 +113,7 @@ class Recorded:
             is_staged = all(tradeoff.scene.get(name) == value for name, value in parameters.items())
             guide = Guide(tradeoff, explains=is_staged and _has_usual_job(q) and ":" not in q.called)
         self.page = LivePage(
-            again, q.job.expected_refusals, lesson=_lesson(q), guide=guide, headline=q.job.headline,
+            again, q.job.expected_refusals, lesson=_lesson(q), guide=guide, work=q.job,
             locate=q.architecture.locate, architecture=q.called, job=type(q.job).name, runtime=q.runtime,
             seed=q.seed, parameters={**q.architecture.values, **q.job.values},
         )  # fmt: skip

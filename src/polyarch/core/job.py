@@ -236,6 +236,12 @@ class Job(Parameterised, abc.ABC):
         watched run.  Empty if the operations that have succeeded tell that."""
         return ""
 
+    @staticmethod
+    def unfinished_work(pictures: Mapping[str, Snapshot]) -> str:
+        """What the dead nodes have left undone, from their last pictures: a sentence that follows the
+        headline."""
+        return ""
+
     def conflict(self, history: Sequence[Done], audit: Any) -> Sequence[Done]:
         """If ``check`` found an error in the history: a minimal set of operations that contradict each other,
         for the explanation."""

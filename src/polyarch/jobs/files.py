@@ -132,6 +132,15 @@ class Files(Job):
         whole = f"The file has reached {len(rows) - len(lacking):,} of the {len(rows):,} living peers"
         return f"{whole}; the rest have {share} % of it, on average."
 
+    @staticmethod
+    def unfinished_work(pictures: Mapping[str, Snapshot]) -> str:
+        rows = {name: one.cells.values for name, one in pictures.items() if one.cells}
+        lacking = {name: row for name, row in rows.items() if name.startswith("peer-") and not all(row)}
+        if len(lacking) != 1:
+            return f"{len(lacking):,} peers died before their downloads were complete." if lacking else ""
+        ((name, row),) = lacking.items()
+        return f"One download is unfinished: {name} died with {math.floor(100 * fmean(row))} % of the file."
+
     def visits(self, random: Random) -> Iterator[Visit]:
         while True:
             yield (Operation("distribute", (File(random.bits64() >> 11, self.size * 10**6, self.pieces),)),)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Literal
 
@@ -117,9 +118,21 @@ class Membership(Job):
         counts = [int(n) for one in pictures.values() if (n := one.state.get("members", "")).isdecimal()]
         if not counts:
             return ""
+
+        def share(count: int, verb: str) -> str:
+            if count == len(counts):
+                return f"All {count:,} living members {verb}"
+            number = f"{count:,}" if count else "None"
+            return f"{number} of the {len(counts):,} living members {verb}{'s' * (count < 2)}"
+
         right = counts.count(len(counts))
-        who = f"All {right:,}" if right == len(counts) else f"{right:,} of the {len(counts):,}"
-        return f"{who} living members know that the group has {len(counts):,} members."
+        knowing = f"{share(right, 'know')} that the group has {len(counts):,} members."
+        suspects = Counter(other for one in pictures.values() for other in one.links.get("suspect", ()))
+        dead = next((other for other, _ in suspects.most_common() if other not in pictures), None)
+        if dead is None:
+            return knowing
+        rule = "A suspect remains a member until it is declared dead."
+        return f"{share(suspects[dead], 'suspect')} {dead}. {knowing if right else rule}"
 
     def visits(self, random: Random) -> Iterator[Visit]:
         while True:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 
 from polyarch.core import System
@@ -14,6 +15,10 @@ _MOST_NODES = 10_000
 """Larger systems are recorded without pictures."""
 _NAMED = 3
 """The most nodes that a sentence lists by name."""
+_SOON = 250_000_000
+"""Nanoseconds after its arrival within which a message can explain a change."""
+_SHARED_ROLES = ("backup", "seed", "spare", "superpeer")
+"""Roles that take an indefinite article."""
 _RESTARTED = Snapshot()
 """The picture of a node that has restarted, until it declares one.  It is recognised by its identity."""
 
@@ -50,13 +55,21 @@ class PictureLog:
         if address in self._latest:
             self._latest[address] = _RESTARTED
 
-    def _reason(self, address: str, before: Snapshot, after: Snapshot) -> Sent | None:
-        """The failed call that explains why a link is gone.  A node that asks several others acts on the last
-        answer, which may have nothing to do with it."""
-        failures = self._failures.pop(address, {})
-        kept = _linked(after)
-        gone = (other for other in _linked(before) if other not in kept)
-        return next((failures[other] for other in gone if other in failures), None)
+    def _reason(
+        self, at: int, address: str, before: Snapshot, after: Snapshot, handled: Sent | None
+    ) -> Sent | None:
+        """The message that explains a change; None if that is uncertain.  A node that asks several others
+        acts on the last answer, so a recent failure explains why a link is gone.  A task that has slept is
+        no longer acting on the message that started it."""
+        failures = self._failures.pop(address, {}) if before.links != after.links else {}
+        is_reply = handled is not None and (handled.kind in (ANSWER, FAILURE) or handled.sender == address)
+        patience = 4 * _SOON if is_reply else _SOON // 5
+        for other in _dropped(before, after):
+            if other in failures and at - _arrival(failures[other]) <= patience:
+                return failures[other]
+        if handled is None or handled.kind == FAILURE or handled.sender == address:
+            return handled
+        return handled if at - _arrival(handled) <= _SOON else None
 
     def _former_owner(self, address: str, arc: tuple[float, float] | None) -> str:
         """Note a node's arc.  If it has grown, returns the node that owned the new part."""
@@ -80,9 +93,7 @@ class PictureLog:
         self._latest[address] = picture
         says, former = "", self._former_owner(address, picture.owns)
         if before is not None and at > self._begin:
-            if before.links != picture.links:
-                cause = self._reason(address, before, picture) or cause
-            says = sentence(address, before, picture, cause)
+            says = sentence(address, before, picture, self._reason(at, address, before, picture, cause))
             if former:
                 says = f"{f'{says}; it' if says else address} takes over keys from {former}"
         change = Change(at, self.numbers[address], picture, says)
@@ -146,8 +157,29 @@ def _length(arc: tuple[float, float]) -> float:
     return (arc[1] - arc[0]) % 1 or 1.0
 
 
-def _linked(picture: Snapshot) -> list[str]:
-    return [address for to in picture.links.values() for address in ([to] if isinstance(to, str) else to)]
+def _arrival(message: Sent) -> int:
+    return message.arrival or message.time
+
+
+def _linked(picture: Snapshot) -> list[tuple[str, str]]:
+    """The name and the target of each link."""
+    links = picture.links.items()
+    return [(name, other) for name, to in links for other in ([to] if isinstance(to, str) else to) if other]
+
+
+def _dropped(before: Snapshot, after: Snapshot) -> list[str]:
+    kept = set(_linked(after))
+    return [other for name, other in _linked(before) if (name, other) not in kept]
+
+
+def added(before: Snapshot, after: Snapshot) -> list[str]:
+    """The targets of a node's new links."""
+    return _dropped(after, before)
+
+
+def words(text: str) -> list[str]:
+    """The words of a sentence, among which are the addresses that it names."""
+    return re.findall(r"[^\s,;:]+", text)
 
 
 def sentence(address: str, before: Snapshot, after: Snapshot, cause: Sent | None) -> str:
@@ -155,22 +187,31 @@ def sentence(address: str, before: Snapshot, after: Snapshot, cause: Sent | None
     if (after.role, after.links, after.news) == (before.role, before.links, before.news):
         return ""
     new_role = bool(after.role) and after.role != before.role and not after.fleeting
-    clauses = [f"becomes {after.role}"] if new_role else []
+    article = "a " if after.role in _SHARED_ROLES else ""
+    clauses = [f"becomes {article}{after.role}"] if new_role else []
     if before.role and not after.role and not before.fleeting:
         clauses.append(f"stops being {before.role}")
-    for name in {**before.links, **after.links}:
-        clauses += _relinked(name, before.links.get(name, ""), after.links.get(name, ""))
-    if after.news and after.news != before.news:
-        if not clauses:  # it gives its own reason
-            return f"{address} {after.news}"
-        clauses.append(after.news)
+    news = after.news if after.news != before.news else ""
+    dropped = _dropped(before, after)
+    changed = {*dropped, *added(before, after)}
+    if not (news and changed.issubset(words(news))):
+        for name in {**before.links, **after.links}:
+            clauses += _relinked(name, before.links.get(name, ""), after.links.get(name, ""))
     if not clauses:
-        return ""
-    why = f"because {after.because}" if new_role and after.because else _cause(address, cause)
+        return f"{address} {news}" if news else ""
+    why = ""
+    if new_role and after.because:
+        why = f"because {after.because}"
+    elif cause is not None and not news:  # news gives its own reason
+        other = cause.target if cause.sender == address else cause.sender
+        has_failed = cause.kind == FAILURE or cause.sender == address
+        if other in dropped if has_failed else new_role or other in changed:
+            why = _cause(address, cause)
     if not why and before is _RESTARTED:
         why = "after its restart"
     text = f"{address} {' and '.join(clauses)}"
-    return f"{text}, {why}" if why else text
+    text = f"{text}, {why}" if why else text
+    return f"{text}; it {news}" if news else text
 
 
 def _relinked(name: str, before: str | tuple[str, ...], after: str | tuple[str, ...]) -> Iterator[str]:
@@ -187,8 +228,8 @@ def _relinked(name: str, before: str | tuple[str, ...], after: str | tuple[str, 
     new = dict.fromkeys([after] if isinstance(after, str) else after)
     if dropped := [address for address in old if address and address not in new]:
         yield f"drops {_links(name, dropped)}"
-    if added := [address for address in new if address and address not in old]:
-        yield f"adds {_links(name, added)}"
+    if gained := [address for address in new if address and address not in old]:
+        yield f"adds {_links(name, gained)}"
 
 
 def _links(name: str, addresses: Sequence[str]) -> str:
@@ -199,10 +240,8 @@ def _links(name: str, addresses: Sequence[str]) -> str:
     return f"the {name}s {', '.join(addresses[:-1])} and {addresses[-1]}"
 
 
-def _cause(address: str, message: Sent | None) -> str:
+def _cause(address: str, message: Sent) -> str:
     """The message that led to a node's change, as the end of a sentence."""
-    if message is None:
-        return ""
     if message.sender == address and message.kind == CALL:
         return f"after its call of {message.method}() on {message.target} timed out"
     if message.target != address:

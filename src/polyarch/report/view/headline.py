@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Iterable, Mapping
 
+from polyarch.core import Job
 from polyarch.core.picture import Snapshot
 from polyarch.experiment.recording.format import Run
 from polyarch.report.view.page import band
@@ -68,9 +69,50 @@ def backlog(unanswered: Collection[int]) -> str:
     return f" At least {len(unanswered):,} operations are waiting." if len(unanswered) > 1 else ""
 
 
+def detection(run: Run, pictures: Mapping[str, Snapshot]) -> str:
+    """How long it took until all living nodes considered the latest victim dead; empty until they do."""
+    crashes = [fault for fault in run.disturbances if fault.kind == "crash" and fault.end is None]
+    if not crashes or not pictures:
+        return ""
+    crash = max(crashes, key=lambda fault: fault.start)
+    name = run.parts[crash.who[0]].name
+    declared = {
+        run.pictures.nodes[change.node]: change.at - crash.start
+        for change in run.pictures.changes
+        if change.at > crash.start and f"considers {name} dead" in change.says
+    }
+    if not declared.keys() >= pictures.keys():
+        return ""
+    return f"It took {seconds(max(declared.values()))} until all of them considered {name} dead."
+
+
 def living(run: Run, pictures: Mapping[int, Snapshot]) -> dict[str, Snapshot]:
     """The pictures of the nodes that run now, by address."""
     crashes = (fault for fault in run.disturbances if fault.kind == "crash" and fault.end is None)
     dead = {part for fault in crashes for part in fault.who}
     nodes, parts = run.pictures.nodes, run.pictures.parts
     return {nodes[node]: picture for node, picture in sorted(pictures.items()) if parts[node] not in dead}
+
+
+def live_headline(
+    run: Run,
+    told: Told,
+    job: Job | type[Job],
+    pictures: Mapping[int, Snapshot],
+    unanswered: Collection[int],
+    load: float,
+) -> str:
+    """An outage, or else the job's progress or the stuck operations, together with what has been lost.
+    ``pictures``: the latest of each node."""
+    alive = living(run, pictures)
+    progress = job.headline(alive)
+    if stopped := outage(run, told, load) or ("" if progress else stalled(run, told, unanswered)):
+        return stopped + backlog(unanswered)
+    failures = told.headline if told.has_failures else ""
+    if progress:
+        everybody = {run.pictures.nodes[node]: picture for node, picture in pictures.items()}
+        dead = {address: picture for address, picture in everybody.items() if address not in alive}
+        sentences = [progress, detection(run, alive), job.unfinished_work(dead), failures]
+    else:
+        sentences = [failures, stuck(run, told, unanswered)]
+    return " ".join(filter(None, sentences)) or told.headline

@@ -10,19 +10,18 @@ from __future__ import annotations
 
 import contextlib
 import threading
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from queue import Empty, Queue
 from typing import Any
 
 import msgspec
 
 from polyarch.core import Job
-from polyarch.core.picture import Snapshot
 from polyarch.core.redaction import without_secrets
 from polyarch.experiment.recording.format import Recording, Run
 from polyarch.experiment.recording.steering import Order, Report, Steering
 from polyarch.report.view.guide import Guide
-from polyarch.report.view.headline import backlog, living, outage, stalled, stuck
+from polyarch.report.view.headline import live_headline, living
 from polyarch.report.view.page import for_script, live_page, packaged, page_of
 from polyarch.report.view.past import Past
 from polyarch.report.view.private_server import PATIENCE, PrivateHandler, PrivateServer
@@ -50,15 +49,15 @@ class LivePage:
         *,
         lesson: str = "",
         guide: Guide | None = None,
-        headline: Callable[[Mapping[str, Snapshot]], str] = Job.headline,
+        work: Job | type[Job] = Job,
         **about: Any,
     ) -> None:
-        """``lesson``: what the architecture is.  ``guide``: what to try.  ``headline``: the job's.  The
+        """``lesson``: what the architecture is.  ``guide``: what to try.  ``work``: the job.  The
         others are the arguments of ``Steering``."""
         self.steering = Steering(self._tell, self._ending, again, answers, **about)
         self._lesson = lesson
         self._guide = guide
-        self._headline = headline
+        self._job = work
         self._about = about
         self._past = Past()
         self._latest: dict[str, Any] = {}
@@ -130,11 +129,9 @@ class LivePage:
         older = [line for line in self._effects if (line.effect_of or 0) < known_since]
         self._effects = older + [line for line in told.happened if line.effect_of is not None]
         happened = sorted([*told.happened, *older], key=lambda line: line.at)
-        progress = self._headline(living(run, self._past.pictures))
-        unanswered = self._past.unanswered.values()
-        if stopped := outage(run, told, load) or ("" if progress else stalled(run, told, unanswered)):
-            stopped += backlog(unanswered)
-        headline = stopped or progress or stuck(run, told, unanswered) or told.headline
+        headline = live_headline(
+            run, told, self._job, self._past.pictures, self._past.unanswered.values(), load
+        )
         return {"headline": headline, "note": told.note, "happened": happened, **for_script(told)}
 
     def _send(self, event: bytes) -> None:

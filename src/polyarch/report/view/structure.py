@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import itertools
-import re
+import bisect
 from collections import Counter
 from collections.abc import Iterator
 
 from polyarch.experiment.recording.format import Change, Run
+from polyarch.experiment.recording.pictures import added, words
 
 OFFICES = ("head", "tail", "primary", "superpeer")
 """Roles in pictures that say more than ``leader``."""
@@ -18,6 +18,10 @@ _ROUTINE = 3
 """A kind of change that happens so often before any fault is routine."""
 _TOGETHER = 5000
 """Microseconds within which equal changes of several nodes share a line."""
+_IN_A_ROW = 1_000_000
+"""The same while the run goes on, when the list has little room."""
+_ALIKE = 3
+"""While the run goes on, the most lines of one kind after each fault."""
 
 
 def chosen_changes(run: Run, *, latest: bool) -> tuple[list[Change], int]:
@@ -64,18 +68,84 @@ def _is_news(change: Change) -> bool:
     return bool(change.picture.news) and change.picture.news in change.says
 
 
-def lines_of(changes: list[Change]) -> Iterator[tuple[int, str]]:
-    """The time and the text of each line.  Nodes that do the same, one right after another, share one."""
-    names: list[str] = []
-    for change, following in itertools.zip_longest(changes, changes[1:]):
-        name, _, predicate = change.says.partition(" ")
-        names.append(name)
-        soon = following is not None and following.at - change.at <= _TOGETHER
-        if soon and following.says.partition(" ")[2] == predicate:
+def lines_of(run: Run, changes: list[Change], *, latest: bool) -> Iterator[tuple[int, str]]:
+    """The time and the text of each line.  Nodes that do the same, one right after another, share one.
+    ``latest``: lines of a kind that has been shown are only counted, so that they do not bury the fault."""
+    unaware, repairing = _links_to_the_dead(run), set(map(id, repairs(run)))
+    moments = sorted(at for fault in run.disturbances for at in (fault.start, fault.end) if at is not None)
+    shown: Counter[tuple[object, ...]] = Counter()
+    omitted: list[Change] = []
+    for group in _groups(changes, _IN_A_ROW if latest else _TOGETHER):
+        first, *others = group
+        dead = unaware.get(id(first), [])
+        if latest and (period := bisect.bisect_right(moments, first.at)) and " becomes " not in first.says:
+            verb = "" if dead else _predicate(first).partition(" ")[0]
+            kind = period, verb, _kind(first), id(first) in repairing
+            shown[kind] += 1
+            if shown[kind] > (1 if dead else _ALIKE):
+                omitted += group
+                continue
+        text = first.says
+        if dead:
+            text += f"; it does not know that {_listed(dead)} {'are' if dead[1:] else 'is'} dead"
+        if others:
+            by = f"by {others[-1].at / 1e6:.2f} s, " if others[-1].at - first.at > 10 * _TOGETHER else ""
+            text += f"; {by}the same goes for {_listed([_subject(other) for other in others])}"
+        yield first.at, text
+    if omitted:
+        count = f"{len(omitted):,} similar events are" if omitted[1:] else "one similar event is"
+        yield omitted[-1].at, f"up to here, {count} not listed; select a node to see its own"
+
+
+def _groups(changes: list[Change], within: int) -> list[list[Change]]:
+    """Changes in which different nodes do the same.  Only news may have other changes in between."""
+    groups: list[list[Change]] = []
+    latest: dict[str, list[Change]] = {}
+    for change in changes:
+        group = latest.get(_predicate(change))
+        if (
+            group is not None
+            and (group is groups[-1] or _predicate(change) == change.picture.news)
+            and change.at - group[-1].at <= within
+            and all(other.node != change.node for other in group)
+        ):
+            group.append(change)
+        else:
+            groups.append([change])
+            latest[_predicate(change)] = groups[-1]
+    return groups
+
+
+def _subject(change: Change) -> str:
+    return change.says.partition(" ")[0]
+
+
+def _predicate(change: Change) -> str:
+    return change.says.partition(" ")[2]
+
+
+def _listed(names: list[str]) -> str:
+    return f"{', '.join(names[:-1])} and {names[-1]}" if names[1:] else names[0]
+
+
+def _links_to_the_dead(run: Run) -> dict[int, list[str]]:
+    """By the identity of a change: the dead nodes to which it adds a link, unless its news names them."""
+    pictures = run.pictures
+    homes = {part.name: i for i, part in enumerate(run.parts)} | dict(zip(pictures.nodes, pictures.parts))
+    crashes = [fault for fault in run.disturbances if fault.kind == "crash"]
+    found: dict[int, list[str]] = {}
+    latest: dict[int, Change] = {}
+    for change in sorted(pictures.changes, key=lambda change: change.at) if crashes else ():
+        before, latest[change.node] = latest.get(change.node), change
+        if before is None or not change.says:
             continue
-        subject = f"each of {', '.join(names[:-1])} and {name}" if names[1:] else name
-        yield change.at, f"{subject} {predicate}"
-        names = []
+        lasting = (one for one in crashes if one.start < change.at < (one.end or change.at + 1))
+        dead = {part for fault in lasting for part in fault.who}
+        named = set(words(change.says)).difference(words(change.picture.news) if _is_news(change) else ())
+        new = dict.fromkeys(added(before.picture, change.picture)) if dead else {}
+        if names := [other for other in new if other in named and homes.get(other) in dead]:
+            found[id(change)] = names
+    return found
 
 
 def repairs(run: Run) -> list[Change]:
@@ -93,7 +163,7 @@ def repairs(run: Run) -> list[Change]:
     return [
         change
         for change in _events(run)
-        if any(struck[word] <= change.at for word in re.findall(r"[^\s,;]+", change.says) if word in struck)
+        if any(struck[word] <= change.at for word in words(change.says) if word in struck)
     ]
 
 

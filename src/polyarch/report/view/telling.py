@@ -88,6 +88,8 @@ class Told:
     at: int
     operation: int = -1
     """An operation to highlight; -1: none."""
+    has_failures: bool = False
+    """Whether the headline tells of operations that have failed."""
 
 
 def tell(run: Run, *, latest: bool = False, known_since: int = 0, reactions: Reactions | None = None) -> Told:
@@ -242,7 +244,10 @@ class _Teller:
         begin, end, at, operation = self._look_at(incident)
         self._tell_happened(reactions)
         lines = sorted(self.happened.values(), key=lambda line: line.at)
-        return Told(headline, self._note(headline), lines, self.incidents, begin, end, at, operation)
+        concerned = self.blame.bad if incident is None else self.blame.hit(incident)
+        has_failures = any(run.operations.outcome[i] for i in concerned)
+        note = self._note(headline)
+        return Told(headline, note, lines, self.incidents, begin, end, at, operation, has_failures)
 
     def _consequence(self, incident: Incident) -> str:
         """The effects of a fault."""
@@ -262,6 +267,12 @@ class _Teller:
                 and gap[1] - gap[0] > 0.8 * ((incident.end or run.duration) - incident.start)
             ):
                 return f"No operation succeeded for {seconds(gap[1] - gap[0])} {when}."
+            failed = [run.operations.end[i] for i in lost]
+            is_lasting = incident.end is None and incident.kind in _WHEN
+            if is_lasting and not every and not self.blame.goes_on(incident, failed):
+                # A share would shrink for as long as the run goes on.
+                last = f", the last of them {seconds(max(failed) - incident.start)} later" if lost[1:] else ""
+                return f"{_count(len(lost), 'operation')} failed {when}{last}."
             return f"{share} {when}."
         proved = [check for check in run.checks if check.promised]
         certain = bool(proved) and all(check.holds for check in proved)
@@ -343,7 +354,11 @@ class _Teller:
             named = self._problem().startswith("Broken: ")
             promise = "" if named else f" Broken promise: {run.violated.promise}."
             return f"{text}{promise} {run.violated.limits}".strip()
-        failed = 0 if headline.startswith(f"{len(self.blame.bad):,} of ") else len(self.blame.bad)
+        failed = (
+            0
+            if re.match(rf"{len(self.blame.bad):,} (of|operations? failed) ", headline)
+            else len(self.blame.bad)
+        )
         if self.incidents and (late or failed):
             parts = [f"{late:,} had to wait"] * bool(late) + [f"{failed:,} failed"] * bool(failed)
             which = f"the last {_count(count, 'operation')}"
@@ -392,7 +407,7 @@ class _Teller:
         parts = self.run.parts
         roles = Counter(part.role for part in parts)
         single = {part.name: self._named([i]) for i, part in enumerate(parts) if roles[part.role] == 1}
-        for at, text in lines_of(changes):
+        for at, text in lines_of(self.run, changes, latest=self.latest):
             self._add(at, re.sub(r"[^\s,;:]+", lambda word: single.get(word[0], word[0]), text))
         if omitted and not self.latest:
             at = self.run.duration if self.run.violated is None else self.run.violated.at
@@ -423,7 +438,8 @@ class _Teller:
         leads = next((x for x in run.leaders if incident.start < x.at < until and x.who >= 0), None)
         if incident.led and leads is not None:
             self._tell_election(incident.start, leads.at)
-            if not self._tells_new_role(leads.who, incident.start, until):
+            is_new = role_at(run, leads.who, incident.start) != "superpeer"  # there are several at a time
+            if is_new and not self._tells_new_role(leads.who, incident.start, until):
                 self._add(leads.at, f"{run.parts[leads.who].name} leads")
         if incident.start >= self.known_since:
             self._tell_effects(incident)
@@ -460,7 +476,11 @@ class _Teller:
                 count = _count(len(lost), "operation")
                 text = f"{count} failed, and the failures lasted until the end ({why})"
                 if self.latest:
-                    text = f"{count} have failed so far, and the failures continue ({why})"
+                    so_far = f"{count} have failed so far, and the failures continue ({why})"
+                    first = min(lost, key=lambda i: run.operations.end[i])
+                    text = f"operations begin to fail ({run.texts[run.operations.got[first]]})"
+                    self._add(min(failed), text, "bad", incident.start)
+                    self._add(max(failed), so_far, "bad", incident.start)
             self._add(min(failed), text, "bad", incident.start)
         if gap and gap[1] in self.blame.ends and not any(run.operations.end[i] > gap[1] for i in lost):
             self._add(gap[1], "operations succeed again", "good", incident.start)

@@ -32,6 +32,7 @@ from polyarch.core import (
     Architecture,
     Failure,
     Node,
+    Picture,
     Record,
     Refused,
     System,
@@ -162,6 +163,7 @@ class Coordinator(BankServer):
         self.last = self.life << 32  # higher than the ids of earlier incarnations
         self.open_transfers: dict[int, Transfer] = {}
         self.refunded = 0
+        self.uncredited = ""  # the target's shard in the latest transfer that was undone
         for transfer in self.disk.entries("log", Transfer):
             self.open_transfers[transfer.id] = transfer
             if transfer.state == "ended":
@@ -196,6 +198,7 @@ class Coordinator(BankServer):
                 await self.note(transfer)
                 await self.surely(f"{id}/refund", source, amount)
                 self.refunded += 1
+                self.uncredited = self.shard_of(transfer.target).address
         del self.open_transfers[id]
         if self.open_transfers:
             self.disk.append("log", replace(transfer, state="ended"))
@@ -220,6 +223,11 @@ class Coordinator(BankServer):
     @rpc
     def progress(self) -> Progress:
         return Progress(len(self.open_transfers), self.refunded)
+
+    def picture(self) -> Picture:
+        news = f"could not credit an account on {self.uncredited}, so it compensates by refunding the sender"
+        state = {"refunds": self.refunded, "open transfers": len(self.open_transfers)}
+        return Picture(state=state, news=news if self.refunded else "")
 
     # -- clients ---------------------------------------------------------------------------------------------
 
@@ -265,7 +273,7 @@ class Sagas(Architecture):
     metrics = {"refunded": "transfers that were undone since the coordinator's last start"}
     tradeoff = Tradeoff(
         wins="messages per operation", pays="wrong_totals", against="two_phase_commit", scene={"totals": 0.1},
-        kill="shard-1", events=("notices that shard-1 is gone", "refunded"),
+        kill="shard-1", events=("notices that shard-1 is gone", "refunded", "refunding the sender"),
         aftermath="Operations that need an account on {dead} fail. If a transfer has already taken the "
         "money from another shard, a compensating step refunds it. No account stays locked, so the other "
         "transfers go on.",

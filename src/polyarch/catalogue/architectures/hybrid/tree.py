@@ -87,7 +87,7 @@ class Tree(Architecture):
     claims = ("the origin sends the file only to its own children", "the origin is a single point of failure")
     tradeoff = Tradeoff(
         wins="first_client_s", pays="last_client_s", against="swarm", kill="peer-0",
-        events=("notices that peer-0 is gone", "becomes seed"),
+        events=("notices that peer-0 is gone", "becomes a seed"),
         aftermath="A client gets the file only from its parent, so any children of {dead} turn to their "
         "grandparent. Its link is then shared by more children, so their downloads take longer.",
     )  # fmt: skip

@@ -95,9 +95,10 @@ class GroupMember(Replica):
         view, log = self.group.view, self.log
         role = "primary" if self.group.is_primary else "backup"
         first = max(1, log.last - 15)
+        members = (*view.members, *self.group.joined)  # a primary also keeps trying servers that have left
         return Picture(
             role=role if self.address in view.members else "spare",
-            links={"follower": list(self.followers())},
+            links={"follower": [server for server in self.followers() if server in members]},
             state={"epoch": view.epoch, "committed": log.committed},
             cells=Cells(
                 "log, by epoch", [entry.epoch for entry in log.entries[first:]], first, log.committed

@@ -68,7 +68,7 @@ class Swarm(Architecture):
     }
     tradeoff = Tradeoff(
         wins="last_client_s", pays="first_client_s", against="tree", kill="peer-3",
-        events=("drops the unchoked neighbour peer-3", "becomes seed"),
+        events=("drops the unchoked neighbour peer-3", "becomes a seed"),
         aftermath="The neighbours of {dead} drop it, and get their pieces from other peers. The other "
         "downloads go on, because the origin still has every piece.",
     )  # fmt: skip

@@ -120,6 +120,7 @@ class Kademlia(Joining):
         self.buckets = self.no_contacts()
         self.looked: dict[int, float] = {}  # when the last lookup in each bucket was
         self.busy: dict[str, None] = {}  # upkeep in progress
+        self.heir: tuple[Peer, Peer] | None = None  # a silent owner of a key, and who answered for it
         if self.everybody and not self.restarted:
             self.buckets.fill(self.everybody, self.random.bits64(), self.different)
             self.member = True
@@ -269,6 +270,8 @@ class Kademlia(Joining):
             raise BadArguments(f"the key {key} is not of {self.bits} bits")
         self.place()
         done = await self.node_lookup(key)
+        if done.failures and (owner := done.bypassed):
+            self.heir, self.buckets.replaced = (owner, done.closest[0]), None
         return Found(done.closest[0], done.hops, done.failures, done.asked)
 
     # -- joining, refreshing buckets, leaving (section 2.3) ----------------------------------------------
@@ -381,7 +384,19 @@ class Kademlia(Joining):
             knows={f"bucket {i}": sorted(bucket) for i, bucket in enumerate(buckets) if bucket},
             state={"identifier prefix": f"{self.me.id:0{self.bits}b}"[:12]},
             cells=Cells("contacts in each bucket", [len(bucket) for bucket in buckets]),
+            news=self.latest_news(),
         )
+
+    def latest_news(self) -> str:
+        """How it last dealt with a silent peer."""
+        if self.buckets.replaced:
+            old, new = self.buckets.replaced
+            bucket = self.buckets.prefix(old.id)
+            return f"replaces the silent contact {old.address} with {new.address} in bucket {bucket}"
+        if self.heir:
+            owner, heir = (peer.address for peer in self.heir)
+            return f"finds that a key of {owner} now belongs to {heir}, the next closest by XOR distance"
+        return ""
 
 
 class KademliaPeer(StoringPeer, Kademlia):
@@ -444,10 +459,11 @@ class KademliaNetwork(Architecture):
     tradeoff = Tradeoff(
         wins="upkeep", pays="messages per operation", against="chord",
         scene={"nodes": 24, "k": 3, "alpha": 2, "bits": 12}, kill="peer-3",
-        events=("notices that peer-3 is gone", "as its closest contact instead of peer-3"),
-        aftermath="A lookup asks several peers at a time, so it goes on around {dead}, and the next closest "
-        "peer answers for its keys. A peer replaces the dead contact only after its own calls to it have "
-        "failed.",
+        events=("notices that peer-3 is gone", "as its closest contact instead of peer-3",
+                "replaces the silent contact peer-3", "a key of peer-3 now belongs to"),
+        aftermath="A lookup asks several peers at a time, so it goes on around {dead}. A key belongs to the "
+        "peer whose identifier has the smallest XOR distance from it, so the next closest peer now answers. "
+        "A peer replaces the dead contact in its bucket only after its own call to it has failed.",
     )  # fmt: skip
 
     nodes: int = parameter(16, "peers", least=1)

@@ -25,7 +25,7 @@ class Buckets:
 
     __slots__ = (
         "_buckets", "_different", "_doubts", "_everybody", "_heard", "_locked", "_seed", "_spare", "bits",
-        "changes", "id", "k", "questionable", "spares",
+        "changes", "id", "k", "questionable", "replaced", "spares",
     )  # fmt: skip
 
     def __init__(self, id: int, bits: int, k: int, spares: int = 0, questionable: float = 0.0) -> None:
@@ -36,6 +36,8 @@ class Buckets:
         self.questionable = questionable
         self.changes = 0
         """Counts changes: contacts that were added, removed, doubted or confirmed."""
+        self.replaced: tuple[Peer, Peer] | None = None
+        """The latest silent contact that has lost its place, and the newcomer that took it."""
         self._buckets: list[list[Peer] | None] = []
         """None: full, but not drawn yet (``fill``)."""
         self._everybody: Sequence[Peer] = ()
@@ -132,6 +134,7 @@ class Buckets:
             self.changes += 1
             bucket.append(contact)
         elif bucket[0].id in self._doubts:
+            self.replaced = bucket[0], contact
             self.forget(bucket[0])
             bucket.append(contact)
         elif self.spares:
@@ -163,6 +166,7 @@ class Buckets:
             return 0
         bucket = self[prefix]
         if spare:
+            self.replaced = contact, spare[-1]
             bucket.append(spare.pop())
             self.forget(contact)
             return 0

@@ -95,6 +95,12 @@ class Shortlist:
         return [contact for contact, _, state in entries if state == "answered"][: self.k]
 
     @property
+    def bypassed(self) -> Peer | None:
+        """The closest contact of all, if it has failed."""
+        distance = min(self._entries)
+        return None if distance in self._order else self._entries[distance][0]
+
+    @property
     def hops(self) -> int:
         """Length of the chain of nodes, each named by the one before, that led to the closest."""
         for distance in self._order:

@@ -127,6 +127,7 @@ class Swim(FailureDetector):
         # Changes that are still being sent, with the number of times.
         self.news: dict[str, tuple[State, int]] = {}
         self.heard: dict[str, float] = {}
+        self.finding: State | None = None  # its latest statement that is not hearsay
         if self.converged and not self.life:
             self.states = {a: State(a, "alive", 0) for a in self.addresses if a != self.address}
             self.order = list(self.states)
@@ -259,12 +260,14 @@ class Swim(FailureDetector):
         """A member did not answer."""
         status: Status = "suspect" if self.suspicion else "dead"
         if state.status == "alive":
-            self.hear(State(state.address, status, state.incarnation))
+            self.finding = State(state.address, status, state.incarnation)
+            self.hear(self.finding)
 
     def condemn(self, suspect: State) -> None:
         """A suspect's time to refute the suspicion is over."""
         if self.states.get(suspect.address) == suspect:
-            self.hear(State(suspect.address, "dead", suspect.incarnation))
+            self.finding = State(suspect.address, "dead", suspect.incarnation)
+            self.hear(self.finding)
 
     def defend(self, said: State) -> None:
         """Refute a statement that this member is suspected or dead."""
@@ -355,9 +358,21 @@ class Swim(FailureDetector):
 
     def picture(self) -> Picture:
         suspects = [address for address in self.order if self.states[address].status != "alive"]
-        dead = [address for address, state in self.states.items() if state.status == "dead"]
-        news = f"now considers {', '.join(dead)} dead" if dead else ""
+        news = self.in_words(self.states[self.notices[-1].subject]) if self.notices else ""
         return Picture(links={"suspect": suspects}, state={"members": 1 + len(self.order)}, news=news)
+
+    def in_words(self, state: State) -> str:
+        """What it believes about a member that seems to have failed, and why."""
+        if state.status == "alive":
+            return ""
+        if state is not self.finding:
+            why = "another member has passed on the news"
+        elif state.status == "dead" and self.suspicion:
+            why = "the suspicion was not refuted in time"
+        else:
+            why = "its direct and indirect pings got no ack" if self.proxies else "its ping got no ack"
+        belief = "suspects {}" if state.status == "suspect" else "now considers {} dead"
+        return f"{belief.format(state.address)}, because {why}"
 
 
 class SwimGroup(Architecture):
@@ -375,7 +390,7 @@ class SwimGroup(Architecture):
     tradeoff = Tradeoff(
         wins="wrongly_dead", pays="detection_s", against="swim:suspicion=0",
         measured={"fault": "loss:10%@0-12", "churn": "poisson:0.5:crash", "duration": 13}, kill="peer-3",
-        events=("adds the suspect peer-3", "considers peer-3 dead"),
+        events=("suspects peer-3", "considers peer-3 dead"),
         aftermath="A member whose ping gets no answer asks others to try, and then suspects {dead}. The "
         "suspicion spreads with the pings. {dead} cannot refute it, so after a timeout everyone considers "
         "it dead. "
