@@ -244,3 +244,11 @@ def test_a_users_nodes_are_drawn_and_their_text_stays_text(show, tmp_path):
     page.locator(".state dt", has_text="<img src=x").first.wait_for()
     assert drawn_links(page) == {("bystander-0", "server"), ("bystander-1", "server")}
     assert page.locator("img").count() == 0
+
+
+def test_a_single_node_has_one_name_in_the_state_of_another(show, tmp_path):
+    page = opened(show, tmp_path, "swarm", "files", nodes=3, size=1, pieces=4, rate=1.0)
+    look_at(page, 1.0)
+    page.locator(".node").select_option(label="peer-0")
+    page.locator(".state dd", has_text="origin").first.wait_for()
+    assert "origin-0" not in page.locator(".state").text_content()

@@ -199,6 +199,10 @@ def test_the_download_of_a_dead_peer_is_counted():
     )
 
 
+def test_another_superpeer_is_not_said_to_take_the_lead():
+    assert not any(line.endswith(" leads") for line in lines(recorded("superpeers", "crash:leader@1")))
+
+
 def test_a_verb_is_not_made_plural():
     assert "enter" not in tell(recorded("token_ring")).headline
 

@@ -194,8 +194,9 @@ def sentence(address: str, before: Snapshot, after: Snapshot, cause: Sent | None
     news = after.news if after.news != before.news else ""
     dropped = _dropped(before, after)
     changed = {*dropped, *added(before, after)}
-    if not (news and changed.issubset(words(news))):
-        for name in {**before.links, **after.links}:
+    is_told = bool(news) and changed.issubset(words(news))  # "suspects b" says that b is added to a list
+    for name in {**before.links, **after.links}:
+        if not is_told or isinstance(after.links.get(name, ""), str):
             clauses += _relinked(name, before.links.get(name, ""), after.links.get(name, ""))
     if not clauses:
         return f"{address} {news}" if news else ""
