@@ -341,7 +341,8 @@ class Recorder:
     def _look_at_pictures(self, event: tuple[Any, ...], cause: int) -> None:
         """Record what an event has changed.  A crash, or a timer from before the recording, changes nodes
         without an event of theirs, so all nodes are looked at from time to time."""
-        env = event[3] if event[0] in _REQUESTS else event[1]
+        action, *arguments = event
+        env = arguments[2] if action in _REQUESTS else next(iter(arguments), None)
         if isinstance(env, Task):
             env = env.env
         self._look_at(getattr(env, "address", ""), cause)
