@@ -109,7 +109,7 @@ def test_chord_is_a_ring_by_identifier_whose_healthy_traffic_is_not_red(show, tm
         peers, key=lambda name: math.atan2(peers[name]["y"] - ring["y"], peers[name]["x"] - ring["x"])
     )
     assert drawn_links(page) == set(zip(clockwise, clockwise[1:] + clockwise[:1]))
-    page.get_by_text("Whole run").click()
+    page.get_by_role("button", name="Whole run").click()
     link(page)
     warm = page.evaluate(
         """() => ["system", "spacetime"].map((name) => {

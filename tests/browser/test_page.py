@@ -84,7 +84,7 @@ def test_the_buttons_step_play_and_zoom(show: Any, pages: dict[str, Path]) -> No
     assert span(page) == pytest.approx(length / 2, abs=2)
     page.get_by_label("Show more time").click()
     assert span(page) == pytest.approx(length, abs=2)
-    page.get_by_text("Whole run").click()
+    page.get_by_role("button", name="Whole run").click()
     assert span(page) >= 3_000_000
     page.get_by_text("Play").click()
     before = seconds(page)
@@ -108,7 +108,7 @@ def test_votes_and_appends_differ_in_colour_and_are_named_where_there_is_room(
     assert {"request_vote", "append_entries"} <= legend.keys()
     assert len(set(legend.values())) == len(legend)
     assert any(text.startswith("request_vote") for text in page.evaluate("polyarch.now.spacetime.labels"))
-    page.get_by_text("Whole run").click()
+    page.get_by_role("button", name="Whole run").click()
     page.wait_for_function("polyarch.now.spacetime.labels.length === 0")
 
 
@@ -176,7 +176,7 @@ def test_an_operation_is_followed_and_the_address_leads_back_to_it(show: Any, pa
 
 def test_refused_tries_are_shown_if_asked_for(show: Any, pages: dict[str, Path]) -> None:
     page = show(pages["raft"])
-    page.get_by_text("Whole run").click()
+    page.get_by_role("button", name="Whole run").click()
     link(page)
 
     def messages() -> int:
@@ -211,7 +211,7 @@ def test_the_fault_of_a_selected_part_or_connection_is_added_to_the_command(
 def test_a_hundred_thousand_messages_move_smoothly(show: Any, pages: dict[str, Path]) -> None:
     page = show(pages["large"])
     page.get_by_text("Stop following").click()
-    page.get_by_text("Whole run").click()
+    page.get_by_role("button", name="Whole run").click()
     page.wait_for_timeout(300)
     # How long it takes to draw a part of the run, wherever it is: what is elsewhere costs nothing.
     took = page.evaluate(

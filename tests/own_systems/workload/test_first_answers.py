@@ -5,6 +5,7 @@ import dataclasses
 import sys
 
 import pytest
+import yaml
 
 import polyarch as pa
 from polyarch.diagnosis.lab.load.users import Scripted
@@ -100,8 +101,10 @@ def answer(request, body, headers):
 
 def test_an_explored_form_that_ends_the_server_is_left_out(tmp_path):
     found = pa.break_(system(tmp_path, web=FORMS + SERVER), time_limit=0.1)
-    saved = (tmp_path / ".polyarch/explored.yaml").read_text()
-    assert ("POST /all" in saved, "POST /latest" in saved, "POST /fatal" in saved) == (True, True, False)
+    saved = yaml.safe_load((tmp_path / ".polyarch/explored.yaml").read_text())
+    steps = str(saved["journey"])
+    assert ("POST /all" in steps, "POST /latest" in steps, "POST /fatal" in steps) == (True, True, False)
+    assert saved["untested"] == ["POST /fatal"]
     assert found.reached.missed["POST /fatal"] == "it got no answer"
 
 
