@@ -1,7 +1,7 @@
 """Pins what ``polyarch break`` says of the reported bugs, their twins and the examples, and compares runs.
 
     python benchmarks/agreement.py run FILE [--only NAME ...] [--jobs N] [--keep DIR]
-    python benchmarks/agreement.py compare FILE [--pinned FILE ...]
+    python benchmarks/agreement.py compare FILE --pinned FILE ...
 
 A run saves each project's cells, findings, exit code and seconds.  It sees Polyarch only from outside, so it
 can judge any rewrite.  Whatever differs between the pinned runs varies by itself, and is no disagreement.
@@ -35,7 +35,6 @@ from polyarch.diagnosis.findings.record import OF_WRITES
 from polyarch.experiment.results.run import load
 
 EXAMPLES = Path(__file__).resolve().parents[1] / "examples"
-PINNED = sorted(Path(__file__).with_name("agreement").glob("*.json"))
 OPTIONS_OF_EXAMPLES = {
     "checkout": (),
     "gallery": ("--as", "all"),
@@ -200,7 +199,7 @@ def main() -> int:
     )
     running.add_argument("--jobs", type=positive, default=1, help="how many runs at once")
     running.add_argument("--keep", type=Path, metavar="DIR", help="keep the projects and their output there")
-    comparing.add_argument("--pinned", type=Path, nargs="+", default=PINNED, metavar="FILE")
+    comparing.add_argument("--pinned", type=Path, nargs="+", required=True, metavar="FILE")
     options = parser.parse_args()
     return options.function(options)
 

@@ -31,11 +31,6 @@ bench-reports: install ## Publicly reported bugs and their twins; HALF=unseen, b
 	mkdir -p out/benchmarks
 	PATH="$$PATH:/usr/sbin" $(BIN)/python benchmarks/reports.py --half $(HALF) --json out/benchmarks/reports.json
 
-bench-agreement: install ## Compare what break says of those bugs and the examples with the pinned runs
-	mkdir -p out/benchmarks && rm -f out/benchmarks/agreement.json
-	PATH="$$PATH:/usr/sbin" $(BIN)/python benchmarks/agreement.py run out/benchmarks/agreement.json --jobs 2
-	$(BIN)/python benchmarks/agreement.py compare out/benchmarks/agreement.json
-
 # Needs PostgreSQL, Redis, RabbitMQ and Node.js.
 JOBS := $(VENV)/jobs
 bench-jobs: install ## Correct and faulty applications on Celery, RQ, BullMQ and RabbitMQ; 20 minutes
@@ -56,4 +51,4 @@ bench-timers: install ## A nightly job and its twin in APScheduler, Celery beat,
 	javac -cp '$(TIMERS)/jars/*' -d $(TIMERS)/jars $(SCHEDULERS)/WithSpring.java
 	PATH="$(TIMERS)/bin:$$PATH:/usr/sbin" $(BIN)/python benchmarks/schedulers.py $(TIMERS)
 
-.PHONY: bench bench-timers bench-jobs bench-reports bench-agreement bench-test languages
+.PHONY: bench bench-timers bench-jobs bench-reports bench-test languages
