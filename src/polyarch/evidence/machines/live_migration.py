@@ -15,8 +15,9 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import itertools
 import struct
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 import msgspec
@@ -31,6 +32,10 @@ _TICKS = 100
 """Number of timer interrupts per second, at which the program in the machine wakes up."""
 _SPARED = 1 << 20
 """Bytes at the end of its memory that are reserved for the BIOS."""
+_WIDTH = 4
+"""Bytes of the counter.  They are sent one by one, so a machine may move in the middle of a value."""
+_STUCK = 60.0
+"""Seconds beyond the migration's own limit after which a machine counts as stuck."""
 
 _PROGRAM = bytes.fromhex(
     "fa 31c0 8ed0 bc007c 8ed8"  # cli; the stack grows down from this code, which is at 0x7c00
@@ -62,7 +67,7 @@ class Machine:
         self.process = process
         self._reader, self._writer = qmp
         self.told: list[tuple[float, int]] = []
-        """The times and values of the output."""
+        """Each byte of the output, with its time."""
         self._listening: asyncio.Task[None] | None = None
 
     @classmethod
@@ -106,8 +111,8 @@ class Machine:
         clock = asyncio.get_running_loop().time
         with contextlib.closing(writer), contextlib.suppress(asyncio.IncompleteReadError, ConnectionError):
             while True:
-                number = await reader.readexactly(4)
-                self.told.append((clock(), int.from_bytes(number, "little")))
+                (byte,) = await reader.readexactly(1)
+                self.told.append((clock(), byte))
 
     async def ask(self, command: str, **arguments: Any) -> Any:
         """Execute a command of QEMU's machine protocol; ``ValueError`` if it is refused."""
@@ -121,9 +126,19 @@ class Machine:
         raise ValueError("QEMU has ended")
 
     async def until(self, count: int) -> None:
-        """Wait until its counter has reached ``count``."""
-        while len(self.told) < count:
+        """Wait until it has told ``count`` values of its counter."""
+        while len(self.told) < _WIDTH * count:
             await asyncio.sleep(0.01)
+
+
+def standstill(here: Sequence[tuple[float, int]], there: Sequence[tuple[float, int]]) -> float:
+    """The seconds between the outputs of two machines.  ``ValueError`` unless the counter goes on."""
+    output = bytes(byte for _, byte in (*here, *there))
+    whole = output[: len(output) - len(output) % _WIDTH]
+    for (earlier,), (later,) in itertools.pairwise(struct.iter_unpack("<I", whole)):
+        if later != earlier + 1:
+            raise ValueError(f"the machine went on with {later} after {earlier}")
+    return there[0][0] - here[-1][0]
 
 
 class LiveMigration(Topic):
@@ -146,7 +161,11 @@ class LiveMigration(Topic):
         rows = []
         for at, rate in enumerate(rates):
             tell("machines move", at, len(rates))
-            rows.append(asyncio.run(self._move(rate)))
+            limit = self.patience + _STUCK
+            try:
+                rows.append(asyncio.run(asyncio.wait_for(self._move(rate), limit)))
+            except TimeoutError:
+                raise ValueError(f"a virtual machine was still stuck after {limit:g} s") from None
         sentences = [
             f"It stood still for {row['stood still (ms)']:.0f} ms when it wrote "
             f"{row['writes (MB/s)']:g} MB/s."
@@ -192,8 +211,5 @@ class LiveMigration(Topic):
             row["stood still (ms)"] = None
             if arrived:
                 await there.until(_TICKS // 2)
-                last, first = here.told[-1], there.told[0]
-                if first[1] != last[1] + 1:
-                    raise ValueError(f"the machine went on with {first[1]} after {last[1]}")
-                row["stood still (ms)"] = 1e3 * (first[0] - last[0])
+                row["stood still (ms)"] = 1e3 * standstill(here.told, there.told)
             return row
