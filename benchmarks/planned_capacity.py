@@ -45,6 +45,8 @@ from users import PASSWORD
 from releases import replace
 
 CLIENTS, SECONDS, TOLERANCE = 8, 20.0, 0.25
+STRETCHES = 3
+"""Live loads of ``SECONDS`` each.  Their range shows how steady the machine is."""
 RATE, READS_PER_OTHER = 300, 9
 """The requests a second of each plan, and the reads for each other request in the usual mix."""
 SPIN = "import os\nparent = os.getppid()\nwhile os.getppid() == parent: pass"
@@ -216,7 +218,7 @@ def load(name: str, mix: str, scale: float) -> None:
                     raise
         return site
 
-    def saturate(seconds: float) -> dict[str, float | None]:
+    def saturate(seconds: float) -> dict[str, float]:
         with ThreadPoolExecutor(CLIENTS) as pool, (elsewhere := Elsewhere()).watch():
             began, spent, served = time.monotonic(), time.process_time(), server_seconds()
             sites = list(pool.map(client, [began + seconds] * CLIENTS))
@@ -224,10 +226,10 @@ def load(name: str, mix: str, scale: float) -> None:
         requests = sum(site.requests for site in sites)
         return {
             "per_s": requests / elapsed,
-            "reads": sum(site.reads for site in sites) / requests if mix == "usual" else None,
+            "reads": sum(site.reads for site in sites) / requests,
             "client_cores": spent / elapsed,
             "server_cores": (server_seconds() - served) / elapsed,
-            "others": elsewhere.percent,
+            "others": elsewhere.percent or 0.0,
         }
 
     for _ in range(int(scale * LONGEST_WARMING / WARMING)):
@@ -235,7 +237,11 @@ def load(name: str, mix: str, scale: float) -> None:
         saturate(WARMING)
         if compiled_between(before, compilers(psutil.pids())) <= COMPILING * (server_seconds() - served):
             break
-    print(json.dumps(saturate(scale * SECONDS)))
+    stretches = [saturate(scale * SECONDS) for _ in range(STRETCHES)]
+    means = {key: statistics.fmean(one[key] for one in stretches) for key in stretches[0]}
+    if mix != "usual":  # only a ``Reader`` counts them
+        del means["reads"]
+    print(json.dumps({**means, "stretches_per_s": [one["per_s"] for one in stretches]}))
 
 
 def live(name: str, mix: str, folder: Path, variables: dict[str, str], scale: float) -> dict[str, float]:

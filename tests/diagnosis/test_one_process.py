@@ -1,12 +1,18 @@
 """How much one process handles, if its reads use only one core."""
 
+import asyncio
+import functools
+import time
 from collections import Counter
 from types import SimpleNamespace
 from unittest import mock
 
 import pytest
+from aiohttp import web
 
+from polyarch.core import Request, Response
 from polyarch.diagnosis.capacity import measuring
+from polyarch.own_systems.requests.sending.connections import Door
 
 
 def cost(name, seconds):
@@ -43,7 +49,7 @@ def test_only_a_kind_that_works_once_costs_a_restart(monkeypatch, works_again):
     cold = {"GET /": cost("GET /", 1.0), "POST /login": login}
     rounds = SimpleNamespace(kinds=cold, costs=dict, warm=warm, measured=cold)
     rounds.is_late, rounds.falling, rounds.unmeasured = False, 0.0, []
-    rounds.is_compiling = False
+    rounds.is_compiling, rounds.speed = False, measuring.Speedometer()
     monkeypatch.setattr(measuring, "_Rounds", lambda *_: rounds)
     monkeypatch.setattr(measuring, "_lock", lambda *_: None)
     monkeypatch.setattr(measuring, "_on_one_core", lambda *_: {})
@@ -54,3 +60,56 @@ def test_only_a_kind_that_works_once_costs_a_restart(monkeypatch, works_again):
     assert measured.costs == {"GET /": page, "POST /login": login}
     assert measured.cold == ([] if works_again else ["POST /login"])
     assert examination.perform.called != works_again
+
+
+class Clients:
+    """The part of an experimenter that a burst uses."""
+
+    spawn = staticmethod(asyncio.ensure_future)
+
+    @property
+    def now(self):
+        return time.monotonic()
+
+
+def rounds_that_send(exchange):
+    rounds = SimpleNamespace(origin=SimpleNamespace(substitutes={}, exchange=exchange), is_late=False)
+    rounds.exchange = functools.partial(measuring._Rounds.exchange, rounds)
+    rounds.play_up_to = mock.AsyncMock()
+    return rounds
+
+
+@pytest.mark.parametrize("workers", [1, 2, 4])
+def test_workers_are_seen_although_one_has_accepted_the_first_connections(monkeypatch, workers):
+    owners, served = {}, Counter()
+
+    async def handle(request):
+        is_early = len(owners) < measuring._CLIENTS
+        served[owners.setdefault(request.protocol, 0 if is_early else len(owners) % workers)] += 1
+        return web.Response()
+
+    async def listen():
+        await (server := web.ServerRunner(web.Server(handle))).setup()
+        await web.TCPSite(server, "127.0.0.1", 0).start()
+        return server
+
+    monkeypatch.setattr(measuring, "_processor_times", lambda *_: (served.total(), dict(served)))
+    step = SimpleNamespace(sent=Request("GET", "/"), renewed=(), response=Response(200, b""))
+    with asyncio.Runner() as runner:
+        server = runner.run(listen())
+        door = Door(server.addresses[0][1])
+        rounds = rounds_that_send(lambda _, request: door.exchange(request, None))
+        trial = SimpleNamespace(perform=lambda work: runner.run(work(Clients())))
+        rounds.examination = SimpleNamespace(trial=trial)
+        burst = measuring._burst(rounds, step, "web")
+        runner.run(door.close())
+        runner.run(server.cleanup())
+    assert burst.is_one_thread == (workers == 1)
+
+
+@pytest.mark.parametrize("method", measuring.PROTOCOLS)
+def test_only_http_is_told_to_close_its_connection(method):
+    rounds = rounds_that_send(exchange := mock.AsyncMock())
+    step = SimpleNamespace(sent=Request(method, "/"), renewed=())
+    asyncio.run(rounds.exchange(step, keeps_connection=False))
+    assert "connection" not in exchange.call_args.args[1].headers

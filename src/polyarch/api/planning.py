@@ -30,6 +30,7 @@ from polyarch.core.suggestions import remembering_options, shell_line, suggested
 from polyarch.diagnosis.capacity.connections import connection_limit
 from polyarch.diagnosis.capacity.costs import Measurement, mix_of, observed
 from polyarch.diagnosis.capacity.measuring import measure, to_be_measured
+from polyarch.diagnosis.capacity.steadiness import UNSTEADY
 from polyarch.diagnosis.capacity.traffic_mix import USUAL, groups_of, usual_mix
 from polyarch.diagnosis.checks.architectures.examination import ALL, MoveExamination, shown_copy
 from polyarch.diagnosis.checks.architectures.findings import some
@@ -351,6 +352,11 @@ def _doubts(measured: Measurement, mix: Counter[str], logged: Counter[str], busy
         yield f"The journey lacks {percent(1 - mix.total() / logged.total())} of the log's requests."
     if busy > BUSY:
         yield f"Other programs used {busy:.0f} % of the processors, so the times may be too long."
+    if measured.speed_spread > UNSTEADY:
+        yield (
+            f"The speed of this machine varied by a factor of {measured.speed_spread:.1f}, so the times are "
+            "averages, and another measurement may give another size."
+        )
 
 
 def _about_the_mix(measured: Measurement, mix: Counter[str], rate: float) -> Iterator[str]:

@@ -77,6 +77,8 @@ class Measurement(NamedTuple):
     """What the time limit has left out."""
     is_compiling: bool = False
     """Whether a JVM was still optimising its code."""
+    speed_spread: float = 1.0
+    """The factor by which the speed of this machine has varied meanwhile."""
 
     def mean(self, service: str, mix: Counter[str]) -> float:
         """The core seconds of an average request."""

@@ -24,6 +24,7 @@ from polyarch.diagnosis.capacity.costs import Cost, Measurement, Timing
 from polyarch.diagnosis.capacity.limits.loading import thread_times
 from polyarch.diagnosis.capacity.locks import NOTABLE, Lock, longest_lock
 from polyarch.diagnosis.capacity.run_queue import delay_between, our_processes, run_queues
+from polyarch.diagnosis.capacity.steadiness import Pass, Speedometer, in_passes
 from polyarch.diagnosis.capacity.warming import until_compiled, warm_up
 from polyarch.diagnosis.checks.architectures.examination import MoveExamination
 from polyarch.diagnosis.checks.architectures.findings import some
@@ -38,6 +39,7 @@ from polyarch.diagnosis.oracle.usual.costs import service_of
 from polyarch.experiment.trial.spec import Question
 from polyarch.own_systems.instruments.messages import Usage
 from polyarch.own_systems.journeys.recording.substitutes import with_substitutes
+from polyarch.own_systems.requests.messages.known import PROTOCOLS
 from polyarch.own_systems.system import OwnSystem
 
 _WARMING, _MEASURING = 60.0, 20.0
@@ -103,6 +105,7 @@ def measure(examination: MoveExamination, deadline: float = math.inf) -> Measure
         rounds.falling,
         rounds.unmeasured,
         rounds.is_compiling,
+        rounds.speed.spread,
     )
 
 
@@ -133,6 +136,7 @@ class _Rounds:
         self.examination, self.known, self.origin = examination, examination.known, examination.stage.origin
         self.deadline, self.falling, self.unmeasured = deadline, 0.0, list[str]()
         self.is_compiling = False
+        self.speed = Speedometer()
         accepted = (step for step in self.known.steps if step.seen.answers[0].accepted and not step.is_stream)
         self.usual = {step: runs for step in accepted if (runs := self.runs_of(step))}
         self.kinds = defaultdict[str, list[Shown]](list)
@@ -163,15 +167,17 @@ class _Rounds:
         if falling != 0 and allowed < _WARMING:
             self.unmeasured.append("the cost after a full warm-up")
         self.falling = falling or 0.0
+        samples = await in_passes(lambda: self._pass(x, reads), self.speed, time.monotonic, self.deadline)
+        return {kind: samples[kind] or early[kind] for kind in samples}
+
+    async def _pass(self, x: Experimenter, reads: Sequence[Shown]) -> Pass:
         rounds, began = list[Samples](), x.now
         while not self.is_late and x.now < began + (_MEASURING if len(rounds) < _SAMPLES else _FURTHER):
             rounds.append(await self.measured(x))
         samples = {kind: [timing for one in rounds for timing in one[kind]] for kind in self.kinds}
         is_complete = reads and all(samples.values())
         shares = await self._cost_of_waking(x, reads, self.costs(samples)) if is_complete else {}
-        return {
-            kind: [one.without_waking(shares) for one in samples[kind]] or early[kind] for kind in samples
-        }
+        return Pass(samples, shares)
 
     async def _cost_of_waking(
         self, x: Experimenter, reads: Sequence[Shown], costs: Mapping[str, Cost]
@@ -270,6 +276,7 @@ class _Rounds:
     ) -> None:
         """Rewind, and send these steps.  A measured write counts only if it has written again."""
         changes = self.examination.visitor.changes
+        self.speed.read()
         await self.origin.rewind(x, self.known.start)
         for step in journey:
             if self.is_late:
@@ -298,10 +305,12 @@ class _Rounds:
         """Bring the system into the state in which a step was shown."""
         await self.play(x, (earlier for earlier in self.known.steps if earlier.at < step.at), (), {})
 
-    async def exchange(self, step: Shown) -> Response:
+    async def exchange(self, step: Shown, *, keeps_connection: bool = True) -> Response:
         """Send a step with the present tokens."""
         sent = with_substitutes(step.sent, self.origin.substitutes, step.renewed)
         headers = {"accept-encoding": _ENCODINGS, **sent.headers}
+        if not keeps_connection and sent.method not in PROTOCOLS:  # those never keep theirs
+            headers["connection"] = "close"
         return await self.origin.exchange(step, replace(sent, headers=headers))
 
     async def send(self, step: Shown) -> Response | None:
@@ -420,13 +429,16 @@ def _processor_times(rounds: _Rounds, program: str) -> tuple[float, dict[int, fl
 
 
 def _burst(rounds: _Rounds, step: Shown, program: str) -> _Burst | None:
-    """None unless each request gets the answer that was shown, as a second sign-up does not."""
+    """None unless each request gets the answer that was shown, as a second sign-up does not.
+
+    A connection stays with the worker that has accepted it, and one worker may accept all that are opened
+    together.  So each request ends its connection."""
     trial = rounds.examination.trial
 
     async def client(x: Experimenter) -> bool:
         end = x.now + _BURST
         try:
-            while (await rounds.exchange(step)).status == step.response.status:
+            while (await rounds.exchange(step, keeps_connection=False)).status == step.response.status:
                 if x.now > end:
                     return True
         except Failure:
