@@ -12,7 +12,7 @@ _NONE = "none"
 
 
 def autoscalers(model: Model, layout: Layout) -> dict[str, Autoscaler]:
-    """By role."""
+    """The autoscalers of a layout, by role."""
     found = {}
     for tier, fleet in model.fleets(layout).items():
         at_the_peak = model.work(layout, tier).load / model.cores(layout, tier)
@@ -22,7 +22,7 @@ def autoscalers(model: Model, layout: Layout) -> dict[str, Autoscaler]:
 
 
 def scaling_option(scalers: Mapping[str, Autoscaler]) -> str:
-    """``server=3@40``"""
+    """The value of ``--scaling``, such as ``server=3@40``."""
     return "+".join(f"{role}={one.least}@{one.cpu_percent}" for role, one in scalers.items()) or _NONE
 
 

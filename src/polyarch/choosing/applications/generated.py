@@ -98,7 +98,7 @@ class Deployed(Architecture):
 
     @property
     def autoscalers(self) -> dict[str, Autoscaler]:
-        """By role.  A run keeps all machines, so only an export has them."""
+        """The autoscalers, by role.  A run keeps all machines, so only an export has them."""
         return autoscalers(self._model, self.layout)
 
     @property

@@ -83,7 +83,7 @@ def can_load(model: Model, layout: Layout) -> bool:
 
 
 def can_load_whole(model: Model, layout: Layout) -> bool:
-    """Whether that holds for all of its machines, and not only for a part."""
+    """Whether a load is quick to simulate on all of the layout's machines, and not only on a part."""
     return can_load(model, layout) and _part(model, layout) == 1
 
 

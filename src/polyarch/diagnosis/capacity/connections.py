@@ -9,7 +9,7 @@ _QUERIES = {POSTGRESQL: "SHOW max_connections", MYSQL: "SELECT @@max_connections
 
 
 def connection_limit(examination: MoveExamination) -> int | None:
-    """That of the SQL database with the most calls; None if there is none, or if it does not answer."""
+    """The limit of the SQL database with the most calls; None if there is none, or if it does not answer."""
 
     async def ask() -> int | None:
         try:

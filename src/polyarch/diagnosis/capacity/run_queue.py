@@ -18,7 +18,7 @@ process.  A longer delay is taken for that of a thread beside the request."""
 
 
 class Thread(NamedTuple):
-    """Its seconds so far."""
+    """The seconds for which a thread has run and has waited so far."""
 
     ran: float = 0.0
     queued: float = 0.0
@@ -30,13 +30,13 @@ class RunQueues(NamedTuple):
     theirs: Mapping[Path, Thread]
     """The threads of the services."""
     ours: Mapping[Path, Thread]
-    """Those of Polyarch's client and relays."""
+    """The threads of Polyarch's client and relays."""
     idle: float
     """The idle seconds of all cores together."""
 
 
 def our_processes(theirs: Iterable[int]) -> set[int]:
-    """Those of Polyarch that carry the requests to these."""
+    """The processes of Polyarch that carry the requests to these processes."""
     return {os.getpid(), *(child.pid for child in psutil.Process().children(recursive=True))} - set(theirs)
 
 
@@ -56,7 +56,7 @@ def _threads(pids: Iterable[int]) -> dict[Path, Thread]:
 
 
 def delay_between(before: RunQueues, after: RunQueues, core_seconds: float, elapsed: float) -> float:
-    """That of one request, which may pass through several threads, such as an event loop and a pool.
+    """The delay of one request, which may pass through several threads, such as an event loop and a pool.
 
     Threads that have ended, such as those of a password hash, may have waited whenever no core was idle."""
     theirs, ours = _added(before.theirs, after.theirs), _added(before.ours, after.ours)

@@ -10,7 +10,7 @@ from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.oracle.hints import PASSWORD
 
 USUAL = {"reads": 90, "other writes": 9, "logins and sign-ups": 1}
-"""Assumed percentages.  Those of the groups that a journey lacks go to the others, in proportion."""
+"""Assumed percentages.  The shares of the groups that a journey lacks go to the others, in proportion."""
 _READS, _WRITES, _LOGINS = USUAL
 _SCALE = 1000
 

@@ -107,7 +107,7 @@ def essentials(choice: Choice, best: Sized) -> tuple[list[str], list[str]]:
 
 
 def _required(choice: Choice, best: Sized) -> Iterator[str]:
-    """Both forms of the answer have these."""
+    """The remarks that both forms of the answer have."""
     yield from _unfinished(choice)
     yield from conditions(choice, best)
     yield from choice.remarks

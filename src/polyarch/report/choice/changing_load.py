@@ -29,7 +29,7 @@ def scaling(choice: Choice, best: Sized) -> Iterator[str]:
 
 
 def _fixed_servers(choice: Choice, best: Sized) -> Iterator[str]:
-    """It matters most if functions have won against such servers."""
+    """Why the servers have no autoscaler, which matters most if functions have won against them."""
     rented = next((one for one in (best, *choice.runners_up) if one.architecture != "functions"), None)
     if rented is None or rented.follows_the_load or choice.ramp_s is None or choice.boot_s is None:
         return
@@ -66,7 +66,7 @@ def scaling_details(best: Sized) -> Iterator[str]:
 
 
 def headroom(choice: Choice, best: Sized) -> Iterator[str]:
-    """How much more it can take, and what runs out first."""
+    """How much more load the winner can take, and what runs out first."""
     outlook = choice.outlook
     if outlook and outlook.future:
         yield from _future(outlook.future, best)
@@ -104,7 +104,10 @@ def _in_words(shortage: Shortage) -> str:
     if kind == "lock":
         return f"the lock of the most popular key of {owner[0]}"
     role, _, region = role_in_words(shortage.role).partition(" in ")
-    return f"the {role}'s {_RESOURCES.get(kind, kind)}" + f" in {region}" * bool(region)
+    resource = f"the {role}'s {_RESOURCES.get(kind, kind)}"
+    if region:
+        return f"{resource} in {region}"
+    return resource
 
 
 def _future(future: Future, best: Sized) -> Iterator[str]:

@@ -27,7 +27,9 @@ def machines(one: Sized) -> str:
         return counted(one.machines, "machine")
     least = f"{cores[0]} to " if len(cores) > 1 else ""
     each = " each" if one.machines > 1 else ""
-    count = "up to " * one.follows_the_load + counted(one.machines, "machine")
+    count = counted(one.machines, "machine")
+    if one.follows_the_load:
+        count = f"up to {count}"
     return f"{count} with {least}{counted(cores[-1], 'core')}{each}"
 
 
