@@ -1,6 +1,8 @@
 """Servers that follow the load, growth, and what the answer says about them."""
 
 import itertools
+import math
+from types import SimpleNamespace
 
 import pytest
 import yaml
@@ -12,12 +14,14 @@ from polyarch.choosing.applications.layout import Tier
 from polyarch.choosing.applications.model import model as model_module
 from polyarch.choosing.applications.model.model import Model
 from polyarch.choosing.applications.model.planner import Planner
-from polyarch.choosing.applications.model.scaling import Fleet, day_of, decisions
+from polyarch.choosing.applications.model.scaling import INTERVAL, Fleet, day_of, decisions
 from polyarch.choosing.applications.reader import read
 from polyarch.choosing.search.days import Scaled
 from polyarch.choosing.search.growth import grown
+from polyarch.experiment.results.choice import Spike
 from polyarch.experiment.settings.options import Conditions
 from polyarch.report.choice.advice import essentials
+from polyarch.report.choice.changing_load import scaling
 
 SERVER = Tier("server")
 COMPILER = (
@@ -82,6 +86,34 @@ def test_requests_time_out_in_a_spike_until_the_servers_catch_up(described):
     assert 1000 < spike.failed < spike.late == spike.harmed < spike.simulated
     scaled.fleets = {SERVER: Fleet(layout[SERVER], layout[SERVER], 1.0, layout[SERVER])}
     assert scaled.spike() is None
+
+
+def test_the_failures_of_a_spike_come_from_the_missing_servers_and_end_when_the_answer_says(described):
+    machine = "machine: {workers: 2, cores: 1, boot: 30s}"
+    planner, layout = planned(
+        described("rate: 30", "average: 3", machine, "requests: {a: {steps: web 200ms}}")
+    )
+    scaled = Scaled(planner.model, layout, Conditions(), requests=20_000)
+    computed = scaled.spike(simulates=False)
+    following = scaled._sizes(lambda at: 1.0 if at >= 0 else 0.1, computed.seconds + INTERVAL)
+    assert following[SERVER][0] < following[SERVER][-1] == layout[SERVER]
+
+    answers, speedup = scaled._simulate(lambda _: 1.0, following)
+    assert speedup == 1
+    assert any(math.isinf(answer.seconds) for answer in answers)
+    assert max(answer.seconds for answer in answers[-300:]) < 3
+    assert computed.harmed == pytest.approx(sum(answer.seconds > 3 for answer in answers), rel=0.25)
+
+    answers, _ = scaled._simulate(lambda _: 1.0, {SERVER: [layout[SERVER]] * 4})
+    assert max(answer.seconds for answer in answers) < 3
+
+
+@pytest.mark.parametrize("simulated", [0, 3000])
+def test_both_forms_of_the_answer_say_whether_the_spike_was_simulated(simulated):
+    spike = Spike(seconds=90, harmed=400, simulated=simulated)
+    best = SimpleNamespace(follows_the_load=True, day=True, spike=spike)
+    said = " ".join(scaling(SimpleNamespace(ramp_s=3600), best))
+    assert ("not simulated" in said) == (not simulated)
 
 
 def test_an_autoscaler_that_a_simulated_day_refutes_is_not_offered(described, monkeypatch):

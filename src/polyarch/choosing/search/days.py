@@ -96,29 +96,39 @@ class Scaled:
         def load_at(seconds: float) -> float:
             return 1.0 if seconds >= 0 else average
 
+        def until_the_peak_ends(seconds: float) -> float:
+            return 1.0 if seconds < (self.application.peak or math.inf) else average
+
         sizes = self._sizes(load_at, _LONGEST_SPIKE + 10 * self.application.machine.boot)
         carried = [min(n / self.busy[tier] for tier, n in zip(sizes, ns)) for ns in zip(*sizes.values())]
         turns = sum(share * self.application.machine.busy < 1 for share in carried)
         if not turns:
             return None
-        seconds = turns * INTERVAL
-        lasts = min(seconds, self.application.peak or math.inf)
+        lasts = min(turns * INTERVAL, self.application.peak or math.inf)
         excess = (
             sum(max(0.0, 1 - share) for share in carried[: math.ceil(lasts / INTERVAL)]) * INTERVAL * rate
         )
         patience = {kind.name: self._patience(kind) for kind in self.application.requests}
+        waits = _waits(until_the_peak_ends, carried, self.application.timeout)
+        seconds = max(turns, len(waits)) * INTERVAL
+        delayed = rate * INTERVAL * sum(
+            kind.share * until_the_peak_ends(turn * INTERVAL)
+            for kind in self.application.requests
+            for turn, wait in enumerate(waits)
+            if wait > patience[kind.name]
+        )  # fmt: skip
+        expected = max(excess, delayed)
         is_long_enough = self.requests / rate >= min(lasts + REACTION, _PATIENCES * min(patience.values()))
         if not (simulates and self.can_be_simulated and is_long_enough):
-            return Spike(seconds=seconds, harmed=round(excess))
+            return Spike(seconds=seconds, harmed=round(expected))
         after = math.ceil((seconds + REACTION) / INTERVAL)
         answers, speedup = self._simulate(
-            lambda at: 1.0 if at < (self.application.peak or math.inf) else average,
-            {tier: counts[:after] for tier, counts in sizes.items()},
+            until_the_peak_ends, {tier: counts[:after] for tier, counts in sizes.items()}
         )
         late = sum(answer.seconds > patience[answer.kind] for answer in answers)
         failed = sum(math.isinf(answer.seconds) for answer in answers)
         # A faster spike builds shorter queues, so it may hide some of the harm.
-        harmed = late if speedup == 1 else max(late * speedup, excess)
+        harmed = late if speedup == 1 else max(late * speedup, expected)
         return Spike(seconds=seconds, harmed=round(harmed), simulated=len(answers), late=late, failed=failed)
 
     def _patience(self, kind: RequestKind) -> float:
@@ -177,6 +187,20 @@ class Scaled:
         with contextlib.closing(Trial(question)) as trial:
             trial.perform(experiment)
         return answers, speedup
+
+
+def _waits(load_at: Callable[[float], float], carried: Sequence[float], timeout: float) -> list[float]:
+    """The mean wait in each turn of a spike, until its queue is empty.  That queue outlasts the lack of
+    servers.  ``carried``: the share of the peak that they can serve in each turn."""
+    waits, queued = [], 0.0  # in seconds of the peak's load
+    for turn, share in enumerate(carried):
+        before = queued
+        queued += (load_at(turn * INTERVAL) - share) * INTERVAL
+        queued = max(0.0, min(queued, timeout * share))
+        if not before and not queued:
+            break
+        waits.append((before + queued) / 2 / share)
+    return waits
 
 
 async def _resize(x: Experimenter, layout: Layout, tier: Tier, before: int, after: int) -> None:

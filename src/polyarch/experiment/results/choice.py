@@ -52,9 +52,9 @@ class Spike(Record, frozen=True, kw_only=True, omit_defaults=True):
     """The load jumps from the average to the peak, and the autoscaler catches up."""
 
     seconds: float
-    """Until enough servers run."""
+    """Until enough servers run, and have worked off the queue."""
     harmed: int
-    """The requests that fail or are too slow.  Unless all were simulated, this is a lower bound."""
+    """The requests that fail or are too slow.  Unless all were simulated, this is an estimate."""
     simulated: int = 0
     late: int | None = None
     """The simulated requests that failed or were too slow."""

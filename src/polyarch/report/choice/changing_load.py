@@ -22,9 +22,12 @@ def scaling(choice: Choice, best: Sized) -> Iterator[str]:
     said = f"The servers follow the load if it takes {duration(choice.ramp_s or 0.0)} or more to peak (ramp)"
     yield f"{said}, as a simulated day confirms." if best.day else f"{said}. No day was simulated."
     if (spike := best.spike) and spike.harmed:
+        until = "until they catch up"
+        if not spike.simulated:
+            until += " (not simulated)"
         yield (
             f"If the peak comes at once, about {float(f'{spike.harmed:.2g}'):,.0f} requests fail or are too "
-            f"slow in the {duration(spike.seconds)} until they catch up; --autoscale 0 prevents that."
+            f"slow in the {duration(spike.seconds)} {until}; --autoscale 0 prevents that."
         )
 
 
@@ -61,8 +64,6 @@ def scaling_details(best: Sized) -> Iterator[str]:
             f"In the simulated spike, {spike.late:,} of {counted(spike.simulated, 'request')} failed or were "
             "too slow."
         )
-    elif spike and spike.harmed:
-        yield "The harm of the spike is computed, not simulated."
 
 
 def headroom(choice: Choice, best: Sized) -> Iterator[str]:
