@@ -123,7 +123,9 @@ class Membership(Job):
             if count == len(counts):
                 return f"All {count:,} living members {verb}"
             number = f"{count:,}" if count else "None"
-            return f"{number} of the {len(counts):,} living members {verb}{'s' * (count < 2)}"
+            if count < 2:
+                verb += "s"
+            return f"{number} of the {len(counts):,} living members {verb}"
 
         right = counts.count(len(counts))
         knowing = f"{share(right, 'know')} that the group has {len(counts):,} members."

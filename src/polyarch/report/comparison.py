@@ -192,7 +192,7 @@ def _columns(c: Comparison, *, wide: bool = False) -> list[Grid]:
         f.name for f in (*own, *load.values(), *speed.values())
     ]:
         own.append(gap.figure)
-    speed |= {textwrap.fill(plain(f.name) + f" ({unit_of(f)})" * bool(unit_of(f)), 20): f for f in own}
+    speed |= {_heading(f): f for f in own}
     means = "Latencies by kind are means." * bool(main_kinds(runs))
     saturated = any(SATURATION.value(run) for run in runs)
     busy = "Only busy cores are counted." * (c.runtime != "sim" and any(map(PER_CORE.value, runs)))
@@ -205,6 +205,14 @@ def _columns(c: Comparison, *, wide: bool = False) -> list[Grid]:
         return grids
     starred = [dataclasses.replace(last, note=f"{last.note} {_BEST}.".strip()) for last in grids[-1:]]
     return [*grids[:-1], *starred]
+
+
+def _heading(figure: Figure) -> str:
+    """The name and the unit of a figure, wrapped for a narrow column."""
+    text = plain(figure.name)
+    if unit := unit_of(figure):
+        text += f" ({unit})"
+    return textwrap.fill(text, 20)
 
 
 def _short(figure: Figure, run: RunRecord) -> str:

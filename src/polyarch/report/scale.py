@@ -37,7 +37,7 @@ _FAILS = 0.01
 _LINEAR = 0.9
 """The share of linear growth that still counts as linear."""
 _NEARLY = 0.85
-"""The same, if the rounds scatter enough to reach it."""
+"""The lower share that counts as linear if the rounds scatter enough to reach ``_LINEAR``."""
 _MORE = 1.1
 """Factor for better than linear scaling: throughput per node at a large size, relative to a small one."""
 
@@ -246,14 +246,16 @@ def scale_document(scale: Scale) -> Document:
     rounds = counted(scale.rounds, "round")
     if scale.interrupted:
         rounds = f"interrupted; it was to have {rounds}"
+    tradeoff = [scale.tradeoff] if scale.tradeoff else []
+    if scale.tradeoff_command:
+        tradeoff.append("The suggested command measures these figures at each size.")
     return Document(
         title=f"{scale.architecture}: {scale.job} on {scale.runtime} with more {_name(scale)}",
         about="; ".join(filter(None, (rounds, scale.placement))),
         answer=[
             *targets({_counted(p.size, scale): p.targets for p in scale.points}),
             scale.sentence or scale_sentence(scale),
-            *filter(None, [scale.tradeoff]),
-            *["The suggested command measures these figures at each size."] * bool(scale.tradeoff_command),
+            *tradeoff,
             *filter(None, [scale.costs]),
             *errors_of(scale.predicted, (one.target for p in scale.points for one in p.targets)),
         ],

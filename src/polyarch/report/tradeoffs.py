@@ -89,7 +89,10 @@ class Gap(NamedTuple):
         a difference only just counts as striking."""
         values = [self.values[name] for name in names or self.values]
         positive = [value for value in values if value > 0] or [1.0]
-        return max(max(positive) / min(positive), _STRIKING * (min(values) <= 0 and max(values) >= 1))
+        ratio = max(positive) / min(positive)
+        if min(values) <= 0 and max(values) >= 1:
+            return max(ratio, _STRIKING)
+        return ratio
 
     def written(self, name: str) -> str:
         """A value with its unit."""
@@ -126,7 +129,7 @@ def declared(runs: Iterable[RunRecord]) -> list[str]:
 
 
 def declared_figures(comparison: Comparison) -> list[Figure]:
-    """The same figures, for a comparison."""
+    """The figures that the architectures of a comparison are about."""
 
     def vital(run: RunRecord) -> int | None:
         cards = [c for c in comparison.blast_radius if (c.architecture, c.way) == (run.architecture, "crash")]
@@ -155,8 +158,8 @@ def message_count(measures: Sequence[Measure]) -> list[Figure]:
 
 
 def gaps_of(comparison: Comparison) -> list[Gap]:
-    """The declared figures that its other sentences leave out, if two correct systems have them.  Where no
-    price per core was measured, messages are the price."""
+    """The declared figures that a comparison's other sentences leave out, if two correct systems have them.
+    Where no price per core was measured, messages are the price."""
     told = (VITAL, CORES.name, MESSAGES.name, *(figure.name for figure in complexity(comparison)))
     figures = [one for one in declared_figures(comparison) if one.name not in told]
     if declared(comparison.runs) and not any(map(PER_CORE.value, comparison.runs)):

@@ -52,7 +52,10 @@ class Shown:
         varied = f" --vary {self.vary}" if self.vary else ""
         options = {name: value for name, value in self.given.items() if name != "on"}
         more = "".join(f" --{name} {shlex.quote(value)}" for name, value in options.items())
-        more += " --no-saturate" * (not self._saturates) + " --no-kills" * (not self.kills)
+        if not self._saturates:
+            more += " --no-saturate"
+        if not self.kills:
+            more += " --no-kills"
         return f"polyarch compare {self.job} {self.who} --on {self.given.get('on', 'sim')}{varied}{more}"
 
     @property

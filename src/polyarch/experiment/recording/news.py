@@ -45,7 +45,7 @@ class Operation(Record, array_like=True):
     asked: str
     got: str
     key: tuple[float, str] | None = None
-    """As in ``Run.keys``."""
+    """The place of the operation's key on the ring, and the key's identifier."""
 
 
 class News:

@@ -50,7 +50,7 @@ class State(NamedTuple):
     evidence: str = ""
     finding: Finding | None = None
     link: int = 0
-    """The number of that finding on the page."""
+    """The number that the page gives to the finding."""
 
 
 Numbers = Mapping[tuple[str, str], Sequence[int]]

@@ -162,6 +162,6 @@ def median_between(values: Sequence[int]) -> tuple[int, int] | None:
 
 
 def is_alike(incident: Incident, d: Disturbance) -> bool:
-    """Whether it is the same fault, for other processes, or for the same links in the other direction."""
+    """Whether a disturbance repeats an incident for other processes, or in the other direction."""
     same = not d.to or set(d.who) == set(incident.to) or set(d.who) == set(incident.who)
     return same and d.kind != "load"

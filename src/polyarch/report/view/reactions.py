@@ -19,7 +19,7 @@ class _Death:
     """The first one-way message to the dead process."""
     failures: list[Message] = dataclasses.field(default_factory=list)
     calls: dict[int, str] = dataclasses.field(default_factory=dict)
-    """The contents of the first calls on it, by their numbers."""
+    """The contents of the first calls on the dead process, by their numbers."""
     instead: Message | None = None
     """The first call that repeats a failed one on another process of the role."""
 
@@ -29,7 +29,7 @@ class Reactions:
 
     def __init__(self) -> None:
         self._deaths: dict[tuple[int, int], _Death] = {}
-        """By the dead process and the time of its death."""
+        """The reactions to each crash, by the dead process and the time of its death."""
         self._asked: set[tuple[int, int, str, int]] = set()
         """The recent calls of operations, so that a call on everybody is not taken for a change of mind."""
 

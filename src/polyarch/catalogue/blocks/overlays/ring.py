@@ -69,7 +69,8 @@ def in_digits(identifier: int, bits: int, b: int) -> str:
 
 
 def located_in_digits(key: int | str, bits: int, b: int) -> tuple[float, str]:
-    """Like ``located``, in base 2^b.  A short identifier is followed by its number, which messages show."""
+    """The place of a key on the viewer's ring, and its identifier in base 2^b.  A short identifier is
+    followed by its number, which messages show."""
     turn, place = located(key, bits)
     digits = in_digits(int(place), bits, b)
     return turn, f"{digits} ({place})" if bits <= 12 else digits
