@@ -7,7 +7,7 @@ from polyarch.api.watching import staged
 from polyarch.evidence.answers import answers_of
 from polyarch.evidence.sentences import table_of
 from polyarch.experiment import catalogue
-from polyarch.experiment.recording.format import load_recording
+from polyarch.experiment.recording.format import Run, load_recording
 from polyarch.experiment.settings.options import Conditions
 from polyarch.report.tradeoffs import claim
 from polyarch.report.view.telling import tell
@@ -32,7 +32,7 @@ def test_each_architecture_declares_its_own():
 )
 def test_a_death_in_its_scene_gives_the_declared_events(name, tmp_path):
     tradeoff, file = catalogue.architecture(name).tradeoff, tmp_path / "run.json"
-    load, parameters = staged(name, None, Conditions(), {})
+    load, parameters = staged(name, None, Conditions(on="sim"), {})
     assert {*parameters, *(one for one in ("rate", "clients") if getattr(load, one))} == {*tradeoff.scene}
     options = {"rate": load.rate, "clients": load.clients, **parameters}
     options |= {"on": "sim", "duration": 30 if name == "swarm" else 10, "record": file}
@@ -43,8 +43,25 @@ def test_a_death_in_its_scene_gives_the_declared_events(name, tmp_path):
         first = next(one for one in pictures.changes if one.at >= 2e6 and one.picture.role == tradeoff.when)
         victim, at = pictures.nodes[first.node] if victim == tradeoff.when else victim, (first.at + 2) / 1e6
     pa.run(name, faults=f"crash:{victim}@{at}", **options)
-    lines = [line.text for line in tell(load_recording(file).runs[0]).happened if line.at >= 2e6]
+    (run,) = load_recording(file).runs
+    lines = [line.text for line in tell(run, latest=True).happened if line.at >= 2e6]
     assert [event for event in tradeoff.events if not any(event in line for line in lines)] == [], lines
+    assert tradeoff.service in services(run, round(at * 1e6))
+
+
+def services(run: Run, death: int) -> set[str]:
+    """The claims about the service that a run bears out.  The process returns when the load is over."""
+    o = run.operations
+    ended = [one for one in zip(o.begin, o.end, o.outcome) if death < one[1] <= run.duration]
+    failures = [end for _, end, outcome in ended if outcome]
+    was_asked = any(death < begin < run.duration for begin in o.begin)
+    if was_asked and not any(begin > death and not outcome for begin, _, outcome in ended):
+        return {"stops"}
+    if any(end > run.duration - 2e6 for end in failures):
+        return {"degrades"}
+    if failures:
+        return {"recovers"}
+    return {"unharmed", "recovers"}
 
 
 @pytest.mark.slow
@@ -69,6 +86,12 @@ def test_the_scene_gives_way_to_the_users_options():
     assert staged("kademlia:k=8", None, Conditions(), {})[1] == {}
     assert staged("edges", None, Conditions(clients=2), {})[0] == Conditions(clients=2)
     assert staged("edges", "files", Conditions(), {})[0] == Conditions()
+
+
+def test_real_processes_get_a_load_that_a_small_machine_sustains():
+    assert staged("highly_available", None, Conditions(), {})[0].rate == 20
+    assert staged("highly_available", None, Conditions(rate=200), {})[0].rate == 200
+    assert staged("highly_available", None, Conditions(on="sim"), {})[0].rate is None
 
 
 def test_a_subclass_does_not_inherit_the_claim():

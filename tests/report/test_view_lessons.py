@@ -63,7 +63,7 @@ def test_only_the_suggested_death_is_explained():
 def test_events_use_the_names_of_the_picture():
     told = lines(recorded("chain", "crash:leader@1"))
     assert told[0] == "server-2, the tail, is killed"
-    assert any(line.startswith("master misses the pings of server-2") for line in told)
+    assert any(line.startswith("the master misses the pings of server-2") for line in told)
     assert not any("master-0" in line for line in told)
 
 
@@ -226,3 +226,25 @@ def test_a_further_word_overrules_the_usual_example_of_a_term():
 
 def test_everyday_words_lead_to_consistency():
     assert "quorum" in nearest_topics("Can I read an old value from a replica right after my own write?")
+
+
+def test_only_the_line_of_the_latest_lasting_fault_is_pinned():
+    def pinned(fault, *, latest=True):
+        return [line.text for line in tell(recorded("chord", fault), latest=latest).happened if line.pinned]
+
+    assert pinned(("crash:peer-3@0.5", "crash:peer-5@1")) == ["peer-5 is killed"]
+    assert pinned("crash:peer-3@0.5-1") == []
+    assert pinned("crash:peer-3@0.5-1", latest=False) == []
+
+
+def test_the_headline_says_that_failures_go_on_and_the_events_say_why():
+    run = recorded("logical_clocks", "crash:process-1@1")
+    assert headline(run).endswith("failed when process-1 died, and the failures continue.")
+    assert "operations begin to fail (unreachable: a process that is needed cannot be reached)" in lines(run)
+
+
+def test_the_usual_news_of_a_master_does_not_bury_a_death():
+    run = recorded("volunteers", "crash:volunteer-7@1", duration=3)
+    later = [line.text for line in tell(run, latest=True).happened if line.at > 1e6 and "late" in line.text]
+    assert all("volunteer-7" in line for line in later)
+    assert any("late task" in line for line in lines(run))

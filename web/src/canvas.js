@@ -74,8 +74,9 @@ export function refill(parent, key, children) {
 }
 
 /** A line of a list that leads to its moment. */
-export function timedLine({ at, text, tone = "" }) {
+export function timedLine({ at, text, tone = "", pinned = false }) {
   const line = element("li"), button = element("button");
+  line.classList.toggle("pinned", pinned);
   button.dataset.at = at;
   button.append(element("time", `${(at / 1e6).toFixed(3)} s`), element("span", text, tone));
   line.append(button);

@@ -28,6 +28,9 @@ if TYPE_CHECKING:
 
 LONGEST = 600.0
 """Default duration of a steered load in seconds."""
+_GENTLE = 20.0
+"""Operations per second for a job that runs as real processes by default.  A small machine must sustain them
+beside a browser, or else an overload would be taken for the effect of a fault."""
 
 
 def say_where(address: str) -> None:
@@ -48,17 +51,27 @@ def staged(
     own = {name: value for name, value in scene.items() if chosen.has(name) or (is_usual and work.has(name))}
     if is_usual and not (conditions.rate or conditions.clients or conditions.trace):
         load: dict[str, Any] = {name: scene[name] for name in ("rate", "clients") if name in scene}
+        if not load and work.kind.runtime != "sim" and conditions.on != "sim":
+            load = {"rate": _GENTLE}
         conditions = dataclasses.replace(conditions, **load)
     return conditions, own
 
 
 def _lesson(q: Question) -> str:
-    """What an architecture is, and how it compares with its rival."""
+    """What an architecture is, how it compares with its rival, and what its job is."""
     tradeoff = q.architecture.tradeoff
     if tradeoff is None:
         return ""
     compared = claim(tradeoff, rival=_rival(q, tradeoff.against)) if _has_usual_job(q) else ""
-    return f"{_summary(type(q.architecture))} {compared}".strip()
+    return " ".join(filter(None, [_summary(type(q.architecture)), compared, _task(q)]))
+
+
+def _task(q: Question) -> str:
+    """What the job asks of the system, whose name alone says little."""
+    summary = _summary(type(q.job))
+    if not summary:
+        return ""
+    return f"The job is {type(q.job).name} (“{summary.removesuffix('.')}”)."
 
 
 def _summary(kind: type) -> str:

@@ -2,6 +2,7 @@
 
 import dataclasses
 from collections.abc import Mapping
+from typing import Literal
 
 VITAL = "single points of failure"
 """A figure of comparisons: the number of roles in which the loss of one process stops everything."""
@@ -17,7 +18,7 @@ class Tradeoff:
     pays: str = ""
     """The figure in which the rival beats it."""
     unmeasured: str = ""
-    """In place of one of these, if no figure shows it: a predicate such as ``is simpler``."""
+    """A gain or a price that no figure shows, in place of ``wins`` or ``pays``: ``is simpler``."""
     against: str = ""
     """The rival, as on the command line.  Without one, the figures are only shown."""
     scene: Mapping[str, object] = dataclasses.field(default_factory=dict)
@@ -33,6 +34,9 @@ class Tradeoff:
     role is killed, and replaces ``{dead}`` with the name of that process."""
     events: tuple[str, ...]
     """Parts of the lines that the page lists after that death."""
+    service: Literal["unharmed", "recovers", "degrades", "stops"] = "unharmed"
+    """What the aftermath claims about the service while the process is dead: no operation fails; some may
+    fail at first; some keep failing while others succeed; or none succeeds."""
 
     @property
     def figures(self) -> tuple[str, ...]:

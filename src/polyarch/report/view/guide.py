@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from polyarch.core import Tradeoff
 from polyarch.core.picture import Snapshot
 from polyarch.experiment.recording.format import Disturbance, Run
-from polyarch.report.view.structure import OFFICES
+from polyarch.report.view.structure import OFFICES, with_article
 from polyarch.runtimes.faults.spec import LEADER
 
 
@@ -19,7 +19,7 @@ class Guide:
     """Whether the run has the job and the parameters for which the aftermath was written."""
 
     def advice(self, run: Run, pictures: Mapping[str, Snapshot], *, paused: bool) -> str:
-        """``pictures``: those of the living nodes."""
+        """The advice for this moment of the run.  ``pictures``: those of the living nodes."""
         crashes = [fault for fault in run.disturbances if fault.kind == "crash"]
         faults = (fault for fault in run.disturbances if fault.kind != "load")
         lasting = [fault for fault in faults if fault.end is None or fault.end >= run.duration]
@@ -36,7 +36,7 @@ class Guide:
         if kill == LEADER and (leader := _leader(run, run.duration + 1)) >= 0:
             name = run.parts[leader].name
             role = pictures[name].role if name in pictures else ""
-            victim = f"{_label(run, leader)}, the {role if role in OFFICES else LEADER}"
+            victim = f"{_label(run, leader)}, {with_article(role if role in OFFICES else LEADER)}"
         if when and run.runtime == "sim":
             found = next((name for name, picture in pictures.items() if picture.role == when), None)
             state = f"the {when}" if kill == when else when

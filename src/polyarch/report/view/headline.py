@@ -50,7 +50,11 @@ def stuck(run: Run, told: Told, unanswered: Iterable[int]) -> str:
     if not count:
         return ""
     those = "one operation has" if count == 1 else f"{count:,} operations have"
-    return f"At least {those} been waiting for over {seconds(patience)}: {', '.join(map(band, lasting))}."
+    waiting = f"At least {those} been waiting for over {seconds(patience)}"
+    faults = ", ".join(map(band, lasting))
+    if all(incident.kind == "crash" for incident in lasting):  # the wait may have another cause
+        return f"{waiting} while {faults}."
+    return f"{waiting}: {faults}."
 
 
 def stalled(run: Run, told: Told, unanswered: Iterable[int]) -> str:

@@ -19,9 +19,14 @@ _ROUTINE = 3
 _TOGETHER = 5000
 """Microseconds within which equal changes of several nodes share a line."""
 _IN_A_ROW = 1_000_000
-"""The same while the run goes on, when the list has little room."""
+"""Microseconds within which equal changes share a line in the short list of a run that goes on."""
 _ALIKE = 3
 """While the run goes on, the most lines of one kind after each fault."""
+
+
+def with_article(office: str) -> str:
+    """``the tail``, but ``a superpeer``, because there are several."""
+    return f"a {office}" if office == "superpeer" else f"the {office}"
 
 
 def chosen_changes(run: Run, *, latest: bool) -> tuple[list[Change], int]:
@@ -44,15 +49,18 @@ def chosen_changes(run: Run, *, latest: bool) -> tuple[list[Change], int]:
 
 
 def _without_routine(run: Run, events: list[Change]) -> list[Change]:
-    """Omit the changes of links before the first fault, and later ones of the same kinds, unless they name a
-    node that a fault has struck."""
+    """Omit the changes of links before the first fault.  Omit later changes and news of the kinds that were
+    usual until then, unless they name a node that a fault has struck."""
     first = min((fault.start for fault in run.disturbances), default=run.duration + 1)
     usual = Counter(_kind(change) for change in events if change.at < first)
+    usual_news = Counter(_verb(change) for change in events if change.at < first and _is_news(change))
     repairing = set(map(id, repairs(run)))
 
     def is_routine(change: Change) -> bool:
-        if " becomes " in change.says or _is_news(change) or id(change) in repairing:
+        if " becomes " in change.says or id(change) in repairing:
             return False
+        if _is_news(change):
+            return change.at >= first and usual_news[_verb(change)] >= _ROUTINE
         return change.at < first or usual[_kind(change)] >= _ROUTINE
 
     return [change for change in events if not is_routine(change)]
@@ -62,6 +70,11 @@ def _kind(change: Change) -> str:
     """The name of the link that has changed."""
     names = (name for name in change.picture.links if f" {name}" in change.says)
     return next(names, "")
+
+
+def _verb(change: Change) -> tuple[str, ...]:
+    """The first two words of a node's news, which tell its kind."""
+    return tuple(change.picture.news.split()[:2])
 
 
 def _is_news(change: Change) -> bool:

@@ -21,7 +21,7 @@ from polyarch.report.view.blame import Blame, Incident, is_alike, median_between
 from polyarch.report.view.misreads import claim
 from polyarch.report.view.moment import FirstMoment
 from polyarch.report.view.reactions import Reactions, reactions_in
-from polyarch.report.view.structure import OFFICES, chosen_changes, lines_of, role_at
+from polyarch.report.view.structure import OFFICES, chosen_changes, lines_of, role_at, with_article
 from polyarch.runtimes.faults.kinds import FAULTS, SECONDS
 
 _TOGETHER = 20_000
@@ -36,8 +36,27 @@ _THINGS = {
     "PostgreSQL": "the database", "Nats": "the message queue", "Caddy": "the switch", "Traefik": "the switch",
     "Redis": "the message queue",
 }  # fmt: skip
-_NOUNS = ("broker", "coordinator", "front", "index", "monitor", "resource", "server", "switch", "tracker")
+_NOUNS = (
+    "broker", "coordinator", "directory", "front", "gateway", "index", "master", "module", "monitor",
+    "origin", "portal", "program", "project", "registry", "resource", "scheduler", "server", "store",
+    "switch", "tracker",
+)  # fmt: skip
 """Roles that take an article if they have a single process."""
+_SINGLES = {"broker": "the broker", "logic": "the logic server", "names": "the name server"}
+"""The names of single processes that depend only on their roles."""
+_REASONS = {
+    "broken": "the call broke off",
+    "no-index": "the index does not answer",
+    "nobody-found": "the search reached no peer that has the key",
+    "overloaded": "the server has too much to do",
+    "refunded": "the transfer was undone",
+    "session-lost": "the server does not know the session",
+    "timeout": "no answer came in time",
+    "unreachable": "a process that is needed cannot be reached",
+}
+"""The meanings of the codes of failures."""
+_ABOUT = 1.25
+"""A longest duration that has grown by less than this factor is no news."""
 _COUNTABLE = (
     "broadcast",
     "download",
@@ -66,6 +85,8 @@ class Happened:
     """``bad``, ``good`` or nothing."""
     effect_of: int | None = None
     """For a line about operations, the beginning of the fault that affected them."""
+    pinned: bool = False
+    """Whether the line stays in sight while the later ones scroll."""
 
 
 @dataclasses.dataclass
@@ -113,7 +134,9 @@ def _clause(name: str, verb: str) -> str:
 
 
 def _count(number: int, thing: str) -> str:
-    plural = " servers" if thing.endswith("data") else "es" if thing.endswith(("s", "sh", "ch")) else "s"
+    plural = "es" if thing.endswith(("s", "sh", "ch")) else "s"
+    if thing.endswith(("data", "logic")):
+        plural = " servers"
     return f"{number:,} {thing}" + ("" if number == 1 else plural)
 
 
@@ -174,6 +197,8 @@ class _Teller:
         if len(who) == 1:
             part = parts[who[0]]
             name = part.name
+            if self._alone(part.role) and part.role in _SINGLES:
+                return _SINGLES[part.role]
             if self._alone(part.role):
                 name = f"the {part.role}" if part.role in _NOUNS else name.removesuffix("-0")
             thing = _THINGS.get(part.component, "")
@@ -267,6 +292,8 @@ class _Teller:
                 # A share would shrink for as long as the run goes on.
                 last = f", the last of them {seconds(max(failed) - incident.start)} later" if lost[1:] else ""
                 return f"{_count(len(lost), 'operation')} failed {when}{last}."
+            if is_lasting and not every and self.latest:
+                return f"{share} {when}, and the failures continue.{self._besides(incident, gap)}"
             return f"{share} {when}."
         proved = [check for check in run.checks if check.promised]
         certain = bool(proved) and all(check.holds for check in proved)
@@ -276,8 +303,20 @@ class _Teller:
         late = [i for i in hit if self.took[i] > self.blame.slow]
         if late:
             longest = seconds(max(self.took[i] for i in late))
+            if len(late) == 1:
+                return f"{first} {when}, but one operation took {longest}."
             return f"{first} {when}, but {_count(len(late), 'operation')} took up to {longest}."
         return f"{first} {when}{self._slower(incident)}."
+
+    def _besides(self, incident: Incident, gap: tuple[int, int] | None) -> str:
+        """The sentences that follow a share of failures: an outage, and the failures before the fault."""
+        o, text = self.run.operations, ""
+        if gap and gap[1] in self.blame.ends:
+            text += f" For {seconds(gap[1] - gap[0])}, none succeeded."
+        before = [outcome for end, outcome in zip(o.end, o.outcome) if end <= incident.start]
+        if failed := sum(outcome != 0 for outcome in before):
+            text += f" Before, {failed:,} of {len(before):,} had failed."
+        return text
 
     def _slower(self, incident: Incident) -> str:
         """A comparison of the operations' durations before and after."""
@@ -292,6 +331,8 @@ class _Teller:
             return f"; operations took {seconds(now)} instead of {seconds(usual)}"
         if after[-1] <= before[-1]:
             return ", and no operation took longer than before"
+        if after[-1] < _ABOUT * before[-1]:
+            return ", and operations took about as long as before"
         return f"; the slowest operation took {seconds(after[-1])}, up from {seconds(before[-1])}"
 
     def _calm(self) -> str:
@@ -303,9 +344,9 @@ class _Teller:
             share = f"{len(self.blame.bad):,} of the" if self.blame.bad else "The"
             return f"{share} last {_count(count, thing)} {'failed' if self.blame.bad else 'succeeded'}."
         if self.blame.bad:
-            return (
-                f"{len(self.blame.bad):,} of {_count(count, thing)} failed, although no fault was injected."
-            )
+            share = f"{len(self.blame.bad):,} of {_count(count, thing)}"
+            why = f" ({self._reasons(self.blame.bad)})" if self.latest else ""
+            return f"{share} failed, although no fault was injected{why}."
         costs = sorted(n for of, n in Counter(self.run.messages.operation).items() if of >= 0)
         if costs and costs[len(costs) // 2] >= 50:
             reached = len(self._reached(self.moment.dearest()))
@@ -354,7 +395,11 @@ class _Teller:
             else len(self.blame.bad)
         )
         if self.incidents and (late or failed):
-            parts = [f"{late:,} had to wait"] * bool(late) + [f"{failed:,} failed"] * bool(failed)
+            parts = []
+            if late:
+                parts.append(f"{late:,} had to wait")
+            if failed:
+                parts.append(f"{failed:,} failed")
             which = f"the last {_count(count, 'operation')}"
             if not self.known_since:
                 which = f"the {_count(count, 'operation')} that ended in the whole run"
@@ -412,7 +457,7 @@ class _Teller:
         run, name = self.run, incident.name
         many = len(incident.who) > 1 and incident.kind != "partition"
         office = self._office(incident)
-        whom = f"{name}, the {office}," if office and not many else name
+        whom = f"{name}, {with_article(office)}," if office and not many else name
         are = "are" if many else "is"
         begins = {
             "crash": f"{whom} {are} killed",
@@ -428,6 +473,8 @@ class _Teller:
             senders, receivers = self._named(incident.who), self._named(incident.to)
             begins["partition"] = f"a one-way partition drops messages from {senders} to {receivers}"
         self._add(incident.start, begins[incident.kind], "bad")
+        if self.latest and incident is self.incidents[-1] and incident.end is None:
+            self.happened[incident.start, begins[incident.kind]].pinned = True
         until = self.blame.until(incident)
         leads = next((x for x in run.leaders if incident.start < x.at < until and x.who >= 0), None)
         if incident.led and leads is not None:
@@ -462,8 +509,7 @@ class _Teller:
         lost = [i for i in self.blame.hit(incident) if run.operations.outcome[i] != 0]
         if lost:
             failed = [run.operations.end[i] for i in lost]
-            codes = Counter(run.texts[run.operations.got[i]] for i in lost).most_common(2)
-            why = ", ".join(code for code, _ in codes)
+            why = self._reasons(lost)
             last = f" until {max(failed) / 1e6:.2f} s" if len(lost) > 1 else ""
             text = f"{_count(len(lost), 'operation')} failed{last} ({why})"
             if self.blame.goes_on(incident, failed):
@@ -472,12 +518,25 @@ class _Teller:
                 if self.latest:
                     so_far = f"{count} have failed so far, and the failures continue ({why})"
                     first = min(lost, key=lambda i: run.operations.end[i])
-                    text = f"operations begin to fail ({run.texts[run.operations.got[first]]})"
+                    text = f"operations begin to fail ({self._reasons([first])})"
                     self._add(min(failed), text, "bad", incident.start)
                     self._add(max(failed), so_far, "bad", incident.start)
             self._add(min(failed), text, "bad", incident.start)
-        if gap and gap[1] in self.blame.ends and not any(run.operations.end[i] > gap[1] for i in lost):
+        if not gap or gap[1] not in self.blame.ends:
+            return
+        if not any(run.operations.end[i] > gap[1] for i in lost):
             self._add(gap[1], "operations succeed again", "good", incident.start)
+        elif self.latest:
+            text = f"some operations succeed again, after {seconds(gap[1] - gap[0])} in which none did"
+            self._add(gap[1], text, "good", incident.start)
+
+    def _reasons(self, failed: Sequence[int]) -> str:
+        """The most frequent codes of some failed operations; while the run goes on, with their meanings."""
+        counts = Counter(self.run.texts[self.run.operations.got[i]] for i in failed)
+        codes = [code for code, _ in counts.most_common(2)]
+        if not self.latest:
+            return ", ".join(codes)
+        return "; ".join(f"{code}: {_REASONS[code]}" if code in _REASONS else code for code in codes)
 
     def _is_one_way(self, incident: Incident) -> bool:
         """Whether no link in the other direction was cut at about the same time."""

@@ -14,6 +14,7 @@ that is wrong, as in a partition, each side has a leader of its own."""
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Mapping
 from typing import Any
 
@@ -25,7 +26,18 @@ from polyarch.catalogue.blocks.coordination.electorate import (
     figures,
     leading,
 )
-from polyarch.core import Architecture, Failure, System, Tradeoff, Verdict, oneway, parameter, rpc, settle
+from polyarch.core import (
+    Architecture,
+    Failure,
+    Picture,
+    System,
+    Tradeoff,
+    Verdict,
+    oneway,
+    parameter,
+    rpc,
+    settle,
+)
 from polyarch.jobs.election import Election
 
 
@@ -69,6 +81,12 @@ class Bully(Participant):
         else:
             self.leader.lost()  # it did not hear this participant, which is higher
 
+    def picture(self) -> Picture:
+        picture = super().picture()
+        if picture.role != "leader":
+            return picture
+        return dataclasses.replace(picture, because="no participant with a higher number has answered")
+
 
 class BullyElection(Architecture):
     """The living participant with the highest number leads."""
@@ -81,7 +99,7 @@ class BullyElection(Architecture):
     tradeoff = Tradeoff(
         wins="longest_time_without_s", pays="messages_per_change", against="chang_roberts",
         scene={"nodes": 10}, measured={"fault": "crash:leader@1-5", "duration": 6, "latency": "20ms"},
-        kill="leader", events=("drops its leader", "becomes leader"),
+        kill="leader", events=("drops its leader", "becomes leader"), service="degrades",
         aftermath="The participants that miss the leader start an election, and the highest living number "
         "wins. Clients that ask {dead} itself keep failing, because each client asks one particular "
         "participant.",

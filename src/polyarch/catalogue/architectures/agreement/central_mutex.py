@@ -182,7 +182,7 @@ class CentralMutex(Architecture):
     metrics = ENTRIES
     tradeoff = Tradeoff(
         wins="messages_per_entry", pays="mean_wait_s", against="ricart_agrawala", kill="coordinator-0",
-        events=("to the coordinator, and gets no error",),
+        events=("to the coordinator, and gets no error",), service="stops",
         aftermath="Only the coordinator grants entry. Requests to it get neither an answer nor an error, so "
         "every process that wants to enter waits until it is revived.",
     )  # fmt: skip

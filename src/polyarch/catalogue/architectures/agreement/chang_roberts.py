@@ -16,6 +16,7 @@ the processes that miss the end of the election begin a new one."""
 
 from __future__ import annotations
 
+import dataclasses
 import math
 from collections.abc import Mapping
 from typing import Any
@@ -28,7 +29,7 @@ from polyarch.catalogue.blocks.coordination.electorate import (
     figures,
     leading,
 )
-from polyarch.core import Architecture, Failure, Random, System, Tradeoff, Verdict, parameter, rpc
+from polyarch.core import Architecture, Failure, Picture, Random, System, Tradeoff, Verdict, parameter, rpc
 from polyarch.jobs.election import Election
 
 
@@ -83,6 +84,13 @@ class ChangRoberts(Participant):
                 continue
         self.passing.remove((message, number))
 
+    def picture(self) -> Picture:
+        picture = dataclasses.replace(super().picture(), state={"number": self.number})
+        if picture.role != "leader":
+            return picture
+        because = f"its candidacy has come round the ring, so its number {self.number} is the highest"
+        return dataclasses.replace(picture, because=because)
+
 
 class ChangRobertsElection(Architecture):
     """Candidacies go round a ring of processes; the highest returns to its sender, which leads."""
@@ -95,9 +103,10 @@ class ChangRobertsElection(Architecture):
     tradeoff = Tradeoff(
         wins="messages_per_change", pays="longest_time_without_s", against="bully", scene={"nodes": 10},
         measured={"fault": "crash:leader@1-5", "duration": 6, "latency": "20ms"}, kill="leader",
-        events=("drops its leader", "becomes leader"),
+        events=("drops its leader", "becomes leader"), service="degrades",
         aftermath="The processes that miss the leader send candidacies round the ring, which skip {dead}, "
-        "and the highest living number wins. Clients that ask {dead} itself keep failing.",
+        "and the highest living number wins. The numbers are shuffled, so they are not those in the names. "
+        "Clients that ask {dead} itself keep failing.",
     )  # fmt: skip
 
     nodes: int = parameter(5, "processes on the ring", least=1)

@@ -109,7 +109,7 @@ class LogicalClocks(Architecture):
     }
     tradeoff = Tradeoff(
         pays="vector_bytes", unmeasured="knows the causal order of events", kill="process-1",
-        events=("notices that process-1 is gone", "failed"),
+        events=("notices that process-1 is gone", "failed"), service="degrades",
         aftermath="Logical clocks need no coordinator, so the other processes go on stamping their events. "
         "Only the operations that involve {dead} fail.",
     )  # fmt: skip

@@ -33,6 +33,7 @@ from polyarch.core import (
     Failure,
     Future,
     Node,
+    Picture,
     Record,
     Refused,
     System,
@@ -309,6 +310,9 @@ class Miner(Node):
         forks = sum(count > 1 for count in at.values())
         return Chain(self.tip.height, dict(found), forks, tuple(confirmed), self.taken_back)
 
+    def picture(self) -> Picture:
+        return Picture(state={"blocks": self.tip.height, "waiting payments": len(self.waiting)})
+
 
 # -- attacks ------------------------------------------------------------------------------------------------
 
@@ -475,7 +479,8 @@ class ProofOfWork(Architecture):
         wins=VITAL, pays="latency p50", against="two_phase_commit", scene={"rate": 20}, kill="miner-3",
         events=("notices that miner-3 is gone", "instead of miner-3"),
         aftermath="Every miner has the whole chain, so clients turn to another one. The computing power of "
-        "{dead} is missing, so on average blocks take longer to find.",
+        "{dead} is missing, so on average blocks take longer to find. They are found at random times, so "
+        "long waits also occur without any fault.",
     )  # fmt: skip
 
     nodes: int = parameter(8, "miners", least=1)

@@ -129,7 +129,7 @@ class RicartAgrawala(Architecture):
     metrics = ENTRIES
     tradeoff = Tradeoff(
         wins="mean_wait_s", pays="messages_per_entry", against="central_mutex", kill="process-2",
-        events=("notices that process-2 is gone", "failed"),
+        events=("notices that process-2 is gone", "failed"), service="stops",
         aftermath="A process needs the permission of every other one. {dead} never replies, so nobody can "
         "enter until it is revived. Requests that are addressed to {dead} itself keep failing.",
     )  # fmt: skip

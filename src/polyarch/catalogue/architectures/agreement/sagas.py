@@ -274,6 +274,7 @@ class Sagas(Architecture):
     tradeoff = Tradeoff(
         wins="messages per operation", pays="wrong_totals", against="two_phase_commit", scene={"totals": 0.1},
         kill="shard-1", events=("notices that shard-1 is gone", "refunded", "refunding the sender"),
+        service="degrades",
         aftermath="Operations that need an account on {dead} fail. If a transfer has already taken the "
         "money from another shard, a compensating step refunds it. No account stays locked, so the other "
         "transfers go on.",

@@ -128,7 +128,7 @@ class ClientServer(Architecture):
     )
     tradeoff = Tradeoff(
         wins="latency p50", pays="saturation throughput", against="three_tier", kill="server-0",
-        events=("notices that the server is gone", "failed"),
+        events=("notices that the server is gone", "failed"), service="stops",
         aftermath="One process holds the pages, the logic and the data, so every request fails until it is "
         "revived. Accepted orders are safe on its disk.",
     )  # fmt: skip

@@ -89,7 +89,7 @@ class IoModuleServer(Architecture):
     tradeoff = Tradeoff(
         pays="call_us", unmeasured="isolates the program from faults of its module",
         against="io_module:boundary=function", kill="module-0",
-        events=("notices that module is gone", "failed"),
+        events=("notices that the module is gone", "failed"), service="stops",
         aftermath="The program needs its module for every request, so all of them fail. The program itself "
         "survives, because the module runs in a separate process.",
     )  # fmt: skip

@@ -89,9 +89,9 @@ class SingleServer(Architecture):
     )
     tradeoff = Tradeoff(
         wins="messages per operation", pays=VITAL, against="raft", kill="server-0",
-        events=("notices that the server is gone", "failed"),
-        aftermath="There is no other server, so every request fails until {dead} is revived. Acknowledged "
-        "changes are safe on its disk.",
+        events=("notices that the server is gone", "failed"), service="stops",
+        aftermath="There is no other server, so clients retry for some seconds and then give up, until it is "
+        "revived. Acknowledged changes are safe on its disk.",
     )  # fmt: skip
 
     cores: int = parameter(1, "server cores (sim only)", least=1)

@@ -76,8 +76,8 @@ class SingleThreaded(Architecture):
     metrics = METRICS
     tradeoff = Tradeoff(
         pays="latency p90", unmeasured="is simpler", against="thread_pool", scene={"rate": 300},
-        kill="server-0", events=("notices that the server is gone", "failed"),
-        aftermath="There is no other server, so every request fails until {dead} is revived.",
+        kill="server-0", events=("notices that the server is gone", "failed"), service="stops",
+        aftermath="There is no other server, so every request fails until it is revived.",
     )  # fmt: skip
 
     queue: int = parameter(100, "capacity of the queue; more requests are refused", least=0)

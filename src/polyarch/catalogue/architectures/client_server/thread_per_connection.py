@@ -70,7 +70,8 @@ class ThreadPerConnection(Architecture):
     tradeoff = Tradeoff(
         wins="refused_share", pays="latency p90", against="thread_pool:threads=8", scene={"threads": 10000},
         measured={"rate": 1500}, kill="server-0", events=("notices that the server is gone", "failed"),
-        aftermath="There is no other server, so every request fails until {dead} is revived.",
+        service="stops",
+        aftermath="There is no other server, so every request fails until it is revived.",
     )  # fmt: skip
 
     threads: int = parameter(

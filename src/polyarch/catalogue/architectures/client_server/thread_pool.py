@@ -76,7 +76,8 @@ class ThreadPool(Architecture):
     tradeoff = Tradeoff(
         wins="latency p90", pays="refused_share", against="thread_per_connection:threads=10000",
         measured={"rate": 1500}, kill="server-0", events=("notices that the server is gone", "failed"),
-        aftermath="There is no other server, so every request fails until {dead} is revived.",
+        service="stops",
+        aftermath="There is no other server, so every request fails until it is revived.",
     )  # fmt: skip
 
     threads: int = parameter(8, "threads of the pool", least=1, most=10_000)

@@ -228,7 +228,7 @@ class ServiceMapping(Architecture):
     metrics = {"found_share": "cache hit rate of reads"}
     tradeoff = Tradeoff(
         wins="saturation throughput", pays="cores", against="service_mapping:mapping=one", kill="server-1",
-        events=("notices that server-1 is gone", "failed"),
+        events=("notices that server-1 is gone", "failed"), service="degrades",
         aftermath="Each key is on one server only. Requests for the keys of {dead} fail until it is "
         "revived, and all others succeed.",
     )  # fmt: skip

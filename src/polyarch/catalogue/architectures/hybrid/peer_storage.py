@@ -19,6 +19,7 @@ often, repairs need more bandwidth than the files themselves.
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Literal, TypeVar
 
@@ -38,6 +39,7 @@ from polyarch.catalogue.blocks.stores.erasure import MOST, decode, encode
 from polyarch.core import (
     Architecture,
     Failure,
+    Picture,
     Record,
     Refused,
     System,
@@ -112,6 +114,8 @@ class StoragePeer(StoringPeer):
         self.complete: set[str] = set()
         """Its files that were complete in the last round."""
         self.traffic = 0
+        self.repaired = ""
+        """The latest repair, for the viewer."""
         if self.keeping.repair:
             self.every(self.keeping.repair, self.repair_files, jitter=0.1)
 
@@ -147,6 +151,11 @@ class StoragePeer(StoringPeer):
         """This peer's storage statistics."""
         held = sum(len(piece.data) for piece in self.pieces.values())
         return Stored(tuple(self.pieces), held, self.traffic)
+
+    def picture(self) -> Picture:
+        overlay: Picture = super().picture()  # type: ignore[misc]  # each subclass adds an overlay
+        state = {"pieces": len(self.pieces), **overlay.state}
+        return dataclasses.replace(overlay, state=state, news=self.repaired or overlay.news)
 
     # -- repair ---------------------------------------------------------------------------------------------
 
@@ -190,6 +199,7 @@ class StoragePeer(StoringPeer):
         size = next(iter(found.values())).size
         new = [(peer, Piece(name, size, number, made[number])) for number, peer in missing.items()]
         await settle(*(self.at(peer, StoragePeer).hold(piece) for peer, piece in new))
+        self.repaired = "restores lost pieces of its files from the remaining ones"
         others = len(holders[: self.keeping.needed]) - (self.address in holders)
         self.traffic += len(made[0]) * (others + len(missing) - (self.address in missing.values()))
 
@@ -306,7 +316,7 @@ class PeerStorage(Architecture):
     tradeoff = Tradeoff(
         wins="lost_files", pays="upkeep", against="peer_storage:needed=1:pieces=2",
         measured={"fault": "crash:25%:peer@0.1-2"}, kill="peer-3",
-        events=("notices that peer-3 is gone", "as its successor instead of peer-3"),
+        events=("as its successor instead of peer-3", "restores lost pieces"),
         aftermath="The ring closes around {dead}. Each file has enough pieces on other peers, so it can "
         "still be read, and the missing pieces are made again.",
     )  # fmt: skip

@@ -331,7 +331,7 @@ class Superpeers(Architecture):
     }
     tradeoff = Tradeoff(
         wins="messages per operation", pays="imbalance", against="flooding", kill="leader",
-        events=("becomes a superpeer",),
+        events=("becomes a superpeer",), service="recovers",
         aftermath="The leaves of {dead} turn to the next most capable peer, which becomes a superpeer. "
         "Their keys cannot be found until they have registered there.",
     )  # fmt: skip

@@ -30,6 +30,8 @@ class TreeNode(Holder):
         await super().start()
         self.arrival: Future[None] = self.future()
         """Set when the next piece arrives."""
+        self.source = ""
+        """The ancestor that it last asked for a piece."""
 
     def above(self) -> list[str]:
         """The parent, its parent, … up to the origin."""
@@ -54,8 +56,9 @@ class TreeNode(Holder):
         above, at, last = self.above(), 0, self.now
         while not pieces.complete:
             number = len(pieces.data)
+            self.source = above[at % len(above)]
             try:
-                source = self.at(above[at % len(above)], timeout=self.patience)
+                source = self.at(self.source, timeout=self.patience)
                 pieces.add(number, await source.piece(pieces.file.number, number))
                 last = self.now
                 self.announce()
@@ -75,7 +78,7 @@ class TreeNode(Holder):
         arrived.set(None)
 
     def picture(self) -> Picture:
-        parent = None if self.address == "origin-0" else self.above()[0]
+        parent = None if self.address == "origin-0" else self.source or self.above()[0]
         return dataclasses.replace(super().picture(), links={"parent": parent})
 
 
@@ -87,7 +90,7 @@ class Tree(Architecture):
     claims = ("the origin sends the file only to its own children", "the origin is a single point of failure")
     tradeoff = Tradeoff(
         wins="first_client_s", pays="last_client_s", against="swarm", kill="peer-0",
-        events=("notices that peer-0 is gone", "becomes a seed"),
+        events=("notices that peer-0 is gone", "as its parent instead of peer-0", "becomes a seed"),
         aftermath="A client gets the file only from its parent, so any children of {dead} turn to their "
         "grandparent. Its link is then shared by more children, so their downloads take longer.",
     )  # fmt: skip

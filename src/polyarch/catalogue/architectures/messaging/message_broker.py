@@ -243,9 +243,9 @@ class MessageBroker(Architecture):
         wins="missing", unmeasured="may deliver an event twice",
         against="message_broker:delivery=at-most-once", scene={"work": 0.018},
         measured={"batch": 8, "fault": "crash:consumer-0@1-2", "rate": 150}, kill="broker-0",
-        events=("notices that the message queue is gone",),
-        aftermath="Every event passes through the broker. Producers wait and retry, and consumers get "
-        "nothing, until it is revived.",
+        events=("notices that the broker is gone",), service="stops",
+        aftermath="Every event passes through the broker. Until it is revived, consumers get nothing, and "
+        "producers retry for some seconds and then give up.",
     )  # fmt: skip
 
     broker: Literal["nats", "redis"] = parameter("nats", "the broker on live runtimes")

@@ -240,7 +240,7 @@ class WorkMigration(Architecture):
     tradeoff = Tradeoff(
         wins="latency p90", pays="messages per operation", against="work_migration:initiative=none",
         scene={"work": 0.01, "blocks": 0, "rate": 700}, kill="computer-3",
-        events=("notices that computer-3 is gone", "failed"),
+        events=("notices that computer-3 is gone", "failed"), service="degrades",
         aftermath="The other computers go on, and execute at home any request that they had sent to {dead}. "
         "The users of {dead} have no other computer, so their requests keep failing.",
     )  # fmt: skip

@@ -166,7 +166,7 @@ class CentralIndex(Architecture):
     metrics = TALLY
     tradeoff = Tradeoff(
         wins="messages per operation", pays="imbalance", against="flooding", kill="index-0",
-        events=("notices that the index is gone", "failed"),
+        events=("notices that the index is gone", "failed"), service="stops",
         aftermath="Only the index knows which peer has which key. Every lookup fails until it is revived, "
         "although the peers still have the content.",
     )  # fmt: skip

@@ -129,7 +129,7 @@ class FloodingOverlay(UnstructuredOverlay):
     source = "The Gnutella Protocol Specification v0.4, 2001; Lv et al., ICS 2002"
     tradeoff = Tradeoff(
         wins="upkeep", pays="messages per operation", against="chord", kill="peer-3",
-        events=("drops the neighbour peer-3", "adds the neighbour"),
+        events=("drops the neighbour peer-3", "adds the neighbour"), service="degrades",
         aftermath="The neighbours of {dead} drop it and link to other peers, so searches still spread. "
         "Searches for keys that only {dead} had keep failing, because no peer inherits them.",
     )  # fmt: skip

@@ -352,9 +352,10 @@ class HyParViewOverlay(ViewsOverlay):
     claims = ("no single point of failure", "every message reaches all while no peer fails")
     tradeoff = Tradeoff(
         wins="copies_per_delivery", pays="upkeep", against="cyclon", scene={"active": 3}, kill="peer-3",
-        events=("drops the neighbour peer-3", "adds the neighbour"),
-        aftermath="The neighbours of {dead} notice at once that their connections have broken, and replace "
-        "it from their passive views. Messages still reach every living peer.",
+        events=("notices that peer-3 is gone", "drops the neighbour peer-3"),
+        aftermath="The neighbours of {dead} notice at once that their connections have broken, and ask peers "
+        "of their passive views to take its place. A peer without a free place refuses, unless the asker has "
+        "no neighbour left. Messages still reach every living peer.",
     )  # fmt: skip
 
     active: int = parameter(5, "active view size (2 forms rings)", least=3)

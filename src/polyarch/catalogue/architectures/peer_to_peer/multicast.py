@@ -275,19 +275,24 @@ class Member(BroadcastMember):
             self.copies, self.copies_out,
         )  # fmt: skip
 
+    def with_tree(self, overlay: Picture) -> Picture:
+        """The picture of a peer of the overlay, with this member's parent and messages."""
+        state = {"messages": len(self.store), **overlay.state}
+        return dataclasses.replace(overlay, links={"parent": self.parent}, state=state)
+
 
 class ChordMember(Chord, Member):
     """A member on Chord's ring."""
 
     def picture(self) -> Picture:
-        return dataclasses.replace(super().picture(), links={"parent": self.parent})
+        return self.with_tree(super().picture())
 
 
 class PastryMember(Pastry, Member):
     """A member on Pastry's tables."""
 
     def picture(self) -> Picture:
-        return dataclasses.replace(super().picture(), links={"parent": self.parent})
+        return self.with_tree(super().picture())
 
 
 TREE = {

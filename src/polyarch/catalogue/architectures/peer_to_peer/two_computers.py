@@ -194,9 +194,9 @@ class TwoComputers(Architecture):
     }
     tradeoff = Tradeoff(
         wins="unknown", unmeasured="is harder to program", against="two_computers:waiting=hold", kill="b-0",
-        events=("notices that b is gone", "failed"),
-        aftermath="Each computer needs the other for its users' work, so operations fail on both sides "
-        "until {dead} is revived.",
+        events=("notices that b is gone", "failed"), service="stops",
+        aftermath="Each of the two computers, a and b, needs the other for its users' work, so operations "
+        "fail on both sides until the dead one is revived.",
     )  # fmt: skip
 
     waiting: Waiting = parameter(

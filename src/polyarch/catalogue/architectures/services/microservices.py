@@ -31,7 +31,7 @@ class Microservices(Architecture):
     )
     tradeoff = Tradeoff(
         wins="modules that restart together", pays="latency p50", against="client_server", kill="payments-0",
-        events=("notices that payments is gone", "failed"),
+        events=("notices that payments is gone", "failed"), service="degrades",
         aftermath="Only checkouts need {dead}, so they wait and then time out. Customers can still browse, "
         "because the other services have their own processes and data.",
     )  # fmt: skip

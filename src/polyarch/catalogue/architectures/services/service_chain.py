@@ -80,7 +80,7 @@ class ServiceChain(Architecture):
     scales = "services"
     tradeoff = Tradeoff(
         wins="saturation throughput", pays="latency p50", against="service_chain:together=true",
-        kill="service-2", events=("notices that service-2 is gone", "failed"),
+        kill="service-2", events=("notices that service-2 is gone", "failed"), service="stops",
         aftermath="Every request passes through every service, so all requests fail until {dead} is "
         "revived.",
     )  # fmt: skip

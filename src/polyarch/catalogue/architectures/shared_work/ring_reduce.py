@@ -44,7 +44,7 @@ class RingReduce(Architecture):
     )
     tradeoff = Tradeoff(
         wins="sum_s", pays="messages per operation", against="server_reduce", kill="machine-3",
-        events=("notices that machine-3 is gone", "failed"),
+        events=("notices that machine-3 is gone", "failed"), service="stops",
         aftermath="Every part of the vector must pass through every machine, so no sum can be completed "
         "until {dead} is revived.",
     )  # fmt: skip

@@ -71,7 +71,7 @@ class ServerReduce(Architecture):
     )
     tradeoff = Tradeoff(
         wins="messages per operation", pays="sum_s", against="ring_reduce", kill="server-0",
-        events=("notices that the server is gone",),
+        events=("notices that the server is gone",), service="stops",
         aftermath="Only the server adds the vectors, so the machines wait, and none gets a sum until it is "
         "revived.",
     )  # fmt: skip

@@ -27,7 +27,7 @@ class ThreeTier(Architecture):
     )
     tradeoff = Tradeoff(
         wins="saturation throughput", pays="latency p50", against="client_server", kill="logic-0",
-        events=("notices that logic is gone", "failed"),
+        events=("notices that the logic server is gone", "failed"), service="stops",
         aftermath="Each tier has a single process. The front still accepts requests, but cannot answer them "
         "without the logic, so they fail until it is revived.",
     )  # fmt: skip

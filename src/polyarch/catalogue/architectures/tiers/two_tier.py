@@ -365,7 +365,7 @@ class TwoTier(Architecture):
     scales = "cores"
     tradeoff = Tradeoff(
         wins="messages per operation", pays="saturation throughput", against="two_tier:split=d",
-        kill="server-0", events=("notices that the server is gone", "failed"),
+        kill="server-0", events=("notices that the server is gone", "failed"), service="stops",
         aftermath="The data is on the server, so operations that need it fail until it is revived. "
         "Acknowledged changes are safe on its disk.",
     )  # fmt: skip

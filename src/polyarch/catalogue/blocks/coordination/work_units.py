@@ -178,7 +178,10 @@ class Units(Generic[T, R]):
             if late and not unit.backed and unit.number in self.open and unit.may_go_to(worker):
                 unit.backed = True
                 self._late = {now: (*self._late.get(now, ()), first)}
-                self.news = f"gives the late task of {' and of '.join(self._late[now])} to another worker too"
+                *earlier, last = self._late[now]
+                self.news = f"gives the late task of {last} to another worker too"
+                if earlier:
+                    self.news = f"gives the late tasks of {', '.join(earlier)} and {last} to others too"
                 return unit
         return None
 
@@ -195,7 +198,7 @@ class Desk(Generic[T, R]):
         self.looking = False
 
     def picture(self) -> Picture:
-        """That of the node with this desk."""
+        """The picture of the node that has this desk."""
         return Picture(state={"open tasks": len(self.units.open)}, news=self.units.news)
 
     async def do(self, task: T) -> R:

@@ -402,10 +402,10 @@ class TwoPhaseCommit(Guarded):
     tradeoff = Tradeoff(
         wins="wrong_totals", pays="messages per operation", against="sagas",
         scene={"totals": 0.1, "rate": 20}, measured={"rate": 100}, kill="coordinator-0", when="in doubt",
-        events=("notices that the coordinator is gone", "has voted yes and is in doubt"),
-        aftermath="Every transaction needs the coordinator, so clients wait and retry. A shard that has "
-        "voted yes is in doubt: it may neither commit nor abort alone, and keeps its accounts locked until "
-        "the coordinator returns. A shard that has not voted aborts.",
+        events=("notices that the coordinator is gone", "has voted yes and is in doubt"), service="stops",
+        aftermath="Every transaction needs the coordinator, so clients retry for some seconds, and then give "
+        "up. A shard that has voted yes is in doubt: it may neither commit nor abort alone, and keeps its "
+        "accounts locked until the coordinator returns. A shard that has not voted aborts.",
     )  # fmt: skip
     Safeguards = Safeguards
 

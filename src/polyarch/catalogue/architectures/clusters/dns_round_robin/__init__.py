@@ -282,6 +282,7 @@ class DnsRoundRobin(Architecture):
         against="application_switch", scene={"answers": 1}, measured={"fault": "crash:server-1@1-3"},
         kill="server-1",
         events=("failed", "leaves server-1 out of its answers", "as its cached address instead of server-1"),
+        service="recovers",
         aftermath="The name server stops giving out {dead} after its next health check, but it cannot "
         "withdraw earlier answers. A resolver that has cached this address keeps sending its clients there "
         "until the TTL of 5 s ends. The failures stop when the last such resolver has asked again.",

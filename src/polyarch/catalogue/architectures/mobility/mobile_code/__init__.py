@@ -357,7 +357,7 @@ class MobileCode(Architecture):
     tradeoff = Tradeoff(
         wins="payload", unmeasured="makes each site run foreign code",
         against="mobile_code:paradigm=client-server", kill="site-3",
-        events=("notices that site-3 is gone", "failed"),
+        events=("notices that site-3 is gone", "failed"), service="stops",
         aftermath="A survey must visit every site, so each one fails while {dead} is down. The program does "
         "not return a partial result.",
     )  # fmt: skip

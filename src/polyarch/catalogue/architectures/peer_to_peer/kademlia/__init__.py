@@ -388,7 +388,7 @@ class Kademlia(Joining):
         )
 
     def latest_news(self) -> str:
-        """How it last dealt with a silent peer."""
+        """How this peer last dealt with a silent one."""
         if self.buckets.replaced:
             old, new = self.buckets.replaced
             bucket = self.buckets.prefix(old.id)

@@ -362,7 +362,7 @@ class Swim(FailureDetector):
         return Picture(links={"suspect": suspects}, state={"members": 1 + len(self.order)}, news=news)
 
     def in_words(self, state: State) -> str:
-        """What it believes about a member that seems to have failed, and why."""
+        """What this member believes about one that seems to have failed, and why."""
         if state.status == "alive":
             return ""
         if state is not self.finding:
@@ -390,7 +390,7 @@ class SwimGroup(Architecture):
     tradeoff = Tradeoff(
         wins="wrongly_dead", pays="detection_s", against="swim:suspicion=0",
         measured={"fault": "loss:10%@0-12", "churn": "poisson:0.5:crash", "duration": 13}, kill="peer-3",
-        events=("suspects peer-3", "considers peer-3 dead"),
+        events=("suspects peer-3", "considers peer-3 dead"), service="degrades",
         aftermath="A member whose ping gets no answer asks others to try, and then suspects {dead}. The "
         "suspicion spreads with the pings. {dead} cannot refute it, so after a timeout everyone considers "
         "it dead. "

@@ -91,7 +91,8 @@ class Functions(OnDemand):
     )
     tradeoff = Tradeoff(
         wins="cost_ratio", pays="cold_share", scene={"keep": 2, "rate": 1}, measured={"duration": 200},
-        kill="gateway-0", events=("notices that gateway is gone", "failed"),
+        kill="gateway-0",
+        events=("notices that the gateway is gone", "failed"), service="stops",
         aftermath="Every request passes through the gateway, which also starts the functions. All requests "
         "fail until it is revived.",
     )  # fmt: skip
