@@ -1,4 +1,4 @@
-/* Built by make web from web/: 5cfdd3e3560989101717775d2f64ca449c8fb134b36fbc3aa7806a6cd5322878 */
+/* Built by make web from web/: 72289ec59d0854fe5b73d3f0c2109cd37ede9efd694a4ef8c6989051aae942f9 */
 /* Contains dagre.  Copyright (c) 2012-2014 Chris Pettitt
 
 Permission is hereby granted, free of charge, to any person obtaining a copy

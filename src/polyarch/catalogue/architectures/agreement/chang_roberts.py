@@ -85,7 +85,8 @@ class ChangRoberts(Participant):
         self.passing.remove((message, number))
 
     def picture(self) -> Picture:
-        picture = dataclasses.replace(super().picture(), state={"number": self.number})
+        turn = self.place / len(self.participants)
+        picture = dataclasses.replace(super().picture(), ring=turn, state={"number": self.number})
         if picture.role != "leader":
             return picture
         because = f"its candidacy has come round the ring, so its number {self.number} is the highest"
