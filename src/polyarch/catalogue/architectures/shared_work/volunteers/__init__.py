@@ -195,7 +195,7 @@ class Volunteers(Architecture):
     tradeoff = Tradeoff(
         wins="wrong", pays="wasted", against="volunteers:quorum=1", scene={"liars": 2},
         measured={"duration": 15}, kill="volunteer-7",
-        events=("gives the late task", "gives up on volunteer-7"),
+        events=("gives the late task", "volunteer-7 to "),
         aftermath="The project never calls a volunteer, so it does not notice the death. A task of {dead} "
         "merely becomes late, and is then given to another volunteer, so its result is delayed.",
     )  # fmt: skip
