@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 import msgspec
 
 from polyarch.core import Done, Job, Measure, Node, Operation, Random, Record, Verdict, Visit, parameter, rpc
+from polyarch.core.picture import Snapshot
 
 
 class Reading(Record, array_like=True):
@@ -69,6 +70,16 @@ class Aggregate(Job):
     error: float = parameter(
         0.001, "tolerated error of an estimate, as a fraction of the values' spread", least=0
     )
+
+    @staticmethod
+    def headline(pictures: Mapping[str, Snapshot]) -> str:
+        states = [one.state for one in pictures.values() if {"estimate", "value"} <= one.state.keys()]
+        if not states:
+            return ""
+        estimates = [float(state["estimate"]) for state in states]
+        span = " to ".join(dict.fromkeys(f"{one:.1f}" for one in (min(estimates), max(estimates))))
+        mean = sum(float(state["value"]) for state in states) / len(states)
+        return f"The living members estimate the mean at {span}; their values now have the mean {mean:.1f}."
 
     def visits(self, random: Random) -> Iterator[Visit]:
         while True:

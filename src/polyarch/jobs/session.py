@@ -6,7 +6,7 @@ is stored, and in what happens to it when a server crashes.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from polyarch.core import (
@@ -23,8 +23,11 @@ from polyarch.core import (
 )
 from polyarch.core.errors import Failure
 from polyarch.core.outcomes import Done
+from polyarch.core.picture import Snapshot
 
 NOTHING_LOST = "nothing that was answered is lost"
+LOST, RESTORED = "lost sessions", "restored sessions"
+"""The names of two counters in the picture of a server."""
 
 _AUDITED = 1000  # users whose baskets are read in the end
 
@@ -92,6 +95,15 @@ class SessionJob(Job):
         if not self.apart:
             self.mean_visit = self.length + 1 - self.abandoned
 
+    @staticmethod
+    def headline(pictures: Mapping[str, Snapshot]) -> str:
+        states = [one.state for one in pictures.values() if LOST in one.state]
+        if not states:
+            return ""
+        lost, restored = (sum(int(state.get(name, 0)) for state in states) for name in (LOST, RESTORED))
+        text = f"The living servers report {_sessions(lost, 'lost')}"
+        return f"{text}, and {_sessions(restored, 'restored')}." if restored else f"{text}."
+
     def visits(self, random: Random) -> Iterator[Visit]:
         if self.apart:
             yield from ((operation,) for operation in self.operations(random))
@@ -153,6 +165,10 @@ class SessionJob(Job):
         lost, _ = _wrong(history, audit or {})
         user = next(iter(lost), None)
         return [done for done in history if done.arguments[0] == user] if user else ()
+
+
+def _sessions(count: int, kind: str) -> str:
+    return f"one {kind} session" if count == 1 else f"{count or 'no'} {kind} sessions"
 
 
 def _wrong(

@@ -59,6 +59,8 @@ class SoftServer(SessionServer):
             if not copy:
                 raise BringIt("this session is unknown or has expired")
             self.sessions[token] = self.signer.read(copy, token)
+            self.restored += 1
+            self.news = f"restores the session of {self.sessions[token].user} from the browser's copy"
         self.until[token] = self.now + self.lease
         return self.sessions[token]
 
@@ -111,7 +113,7 @@ class SoftState(SessionServers):
     tradeoff = Tradeoff(
         wins="sessions_lost", pays="bytes per operation", against="stateful_servers",
         measured={"fault": "crash:server-0@1-2"}, kill="server-0",
-        events=("notices that server-0 is gone", "instead of server-0"),
+        events=("notices that server-0 is gone", "instead of server-0", "restores the session of"),
         aftermath="The switch sends the users of {dead} to other servers. These do not know the sessions, "
         "so each browser sends its own copy, which costs one more request.",
     )  # fmt: skip

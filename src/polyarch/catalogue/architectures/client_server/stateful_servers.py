@@ -67,7 +67,8 @@ class StatefulServers(SessionServers):
     tradeoff = Tradeoff(
         wins="bytes per operation", pays="sessions_lost", against="signed_cookies",
         measured={"fault": "crash:server-0@1-2"}, kill="server-0",
-        events=("notices that server-0 is gone", "session-lost"), service="recovers",
+        events=("notices that server-0 is gone", "session-lost", "does not know the session of"),
+        service="recovers",
         aftermath="The sessions on {dead} were only in its memory. The switch sends its users to other "
         "servers, which do not know them, so they must start new sessions.",
     )  # fmt: skip

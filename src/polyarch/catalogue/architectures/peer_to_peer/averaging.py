@@ -29,6 +29,7 @@ from polyarch.core import (
     Architecture,
     Failure,
     Node,
+    Picture,
     Record,
     Refused,
     System,
@@ -87,6 +88,9 @@ class Averager(Node):
         in_cycles(self, self.period, self.cycle, together=self.waiting == "cycle")
         if self.waiting == "exponential":
             self.spawn(self.now_and_then())
+
+    def picture(self) -> Picture:
+        return Picture(state={"estimate": self.estimate, "value": self.value})
 
     def cycle(self) -> Any:
         """Count a cycle, and begin an exchange now or at a random moment of it."""
@@ -219,7 +223,8 @@ class Averaging(Architecture):
         pays="error", unmeasured="needs no coordinator", measured={"fault": "loss:10%@0-4"}, kill="peer-3",
         events=("notices that peer-3 is gone", "failed"), service="degrades",
         aftermath="The others go on averaging. The part of the sum that {dead} held is lost, so the "
-        "estimate is wrong until the next epoch. Requests that are addressed to {dead} itself keep failing.",
+        "estimate is wrong until the next epoch. Values that clients change also count only from then on. "
+        "Requests that are addressed to {dead} itself keep failing.",
     )  # fmt: skip
 
     nodes: int = parameter(16, "peers", least=1)

@@ -18,6 +18,7 @@ from polyarch.core import (
     Failure,
     Future,
     Http,
+    Picture,
     Request,
     Response,
     System,
@@ -29,7 +30,7 @@ from polyarch.core import (
 from polyarch.core.errors import UnknownMethod
 from polyarch.core.http import failure_of, failure_response
 from polyarch.core.records import Record
-from polyarch.jobs.session import SessionJob, SessionLost, Sessions
+from polyarch.jobs.session import LOST, RESTORED, SessionJob, SessionLost, Sessions
 
 
 class Session(Record):
@@ -53,6 +54,10 @@ class SessionServer(Http):
     timeout = 5.0
     seconds: float = 0.0
     """Core seconds of work for each request."""
+
+    lost = restored = 0
+    """The numbers of sessions that it did not know, and of those that it got back from a browser."""
+    news = ""
 
     async def begin(self, session: Session) -> str:
         """Store a new session and return its token."""
@@ -85,7 +90,14 @@ class SessionServer(Http):
         try:
             return await self.respond(request)
         except Failure as failure:
+            if isinstance(failure, SessionLost):
+                self.lost += 1
+                user = request.headers.get("forwarded", "a user").removeprefix("for=")
+                self.news = f"does not know the session of {user}, who loses the basket"
             return failure_response(failure)
+
+    def picture(self) -> Picture:
+        return Picture(state={LOST: self.lost, RESTORED: self.restored}, news=self.news)
 
     async def respond(self, request: Request) -> Response:
         asked = f"{request.method} /{'/'.join(request.parts()[0])}"
