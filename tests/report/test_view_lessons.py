@@ -240,7 +240,8 @@ def test_only_the_line_of_the_latest_lasting_fault_is_pinned():
 def test_the_headline_says_that_failures_go_on_and_the_events_say_why():
     run = recorded("logical_clocks", "crash:process-1@1")
     assert headline(run).endswith("failed when process-1 died, and the failures continue.")
-    assert "operations begin to fail (unreachable: a process that is needed cannot be reached)" in lines(run)
+    why = "unreachable: a process that is needed was already down or cut off, so the call never arrived"
+    assert f"operations begin to fail ({why})" in lines(run)
 
 
 def test_the_usual_news_of_a_master_does_not_bury_a_death():

@@ -1,6 +1,7 @@
 """Finds in the messages who noticed a death, and who was asked in place of the dead process."""
 
 import dataclasses
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from polyarch.experiment.recording.format import CALL, FAILURE, ONEWAY, Disturbance, Run
@@ -22,6 +23,8 @@ class _Death:
     """The contents of the first calls on the dead process, by their numbers."""
     instead: Message | None = None
     """The first call that repeats a failed one on another process of the role."""
+    meetings: deque[int] = dataclasses.field(default_factory=lambda: deque(maxlen=_REMEMBERED))
+    """The latest times at which an operation sent something to the dead process."""
 
 
 class Reactions:
@@ -43,6 +46,8 @@ class Reactions:
             return
         following = [(key[0], one) for key, one in self._deaths.items() if one.failures and not one.instead]
         for message in messages:
+            if message.operation and (death := self._death(crashes, message.target, message.sent)):
+                death.meetings.append(message.sent)
             if message.kind == FAILURE and (death := self._death(crashes, message.source, message.sent)):
                 if not death.failures:
                     following = [*following[-_FOLLOWED:], (message.source, death)]
@@ -74,6 +79,17 @@ class Reactions:
             same = (one for one in death.failures if death.calls.get(one.call) == call.text)
             if is_rival and not death.instead and any(_repeats(call, one) for one in same):
                 death.instead = call
+
+    def contacts(self, dead: Sequence[int], since: int, until: int | None) -> tuple[int, list[int]]:
+        """For the crashes of these processes between two times: when the first was noticed (``since`` if none
+        was), and the sorted times at which operations met them."""
+        deaths = [
+            death
+            for (part, at), death in self._deaths.items()
+            if part in dead and since <= at and (until is None or at < until)
+        ]
+        noticed = min((death.failures[0].sent for death in deaths if death.failures), default=since)
+        return noticed, sorted(at for death in deaths for at in death.meetings)
 
     def lines(
         self, dead: Sequence[int], since: int, until: int, named: Callable[[int], str]

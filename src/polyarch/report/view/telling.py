@@ -21,7 +21,9 @@ from polyarch.report.view.blame import Blame, Incident, is_alike, median_between
 from polyarch.report.view.misreads import claim
 from polyarch.report.view.moment import FirstMoment
 from polyarch.report.view.reactions import Reactions, reactions_in
+from polyarch.report.view.reasons import reasons
 from polyarch.report.view.structure import OFFICES, chosen_changes, lines_of, role_at, with_article
+from polyarch.report.view.ties import tied, untied
 from polyarch.runtimes.faults.kinds import FAULTS, SECONDS
 
 _TOGETHER = 20_000
@@ -44,17 +46,6 @@ _NOUNS = (
 """Roles that take an article if they have a single process."""
 _SINGLES = {"broker": "the broker", "logic": "the logic server", "names": "the name server"}
 """The names of single processes that depend only on their roles."""
-_REASONS = {
-    "broken": "the call broke off",
-    "no-index": "the index does not answer",
-    "nobody-found": "the search reached no peer that has the key",
-    "overloaded": "the server has too much to do",
-    "refunded": "the transfer was undone",
-    "session-lost": "the server does not know the session",
-    "timeout": "no answer came in time",
-    "unreachable": "a process that is needed cannot be reached",
-}
-"""The meanings of the codes of failures."""
 _ABOUT = 1.25
 """A longest duration that has grown by less than this factor is no news."""
 _COUNTABLE = (
@@ -257,7 +248,7 @@ class _Teller:
         elif not run.operations.begin:
             headline = "No operation has ended yet." if self.latest else "No operation was requested."
         elif incident is not None:
-            headline = self._consequence(incident)
+            headline = self._consequence(incident, tied(self.blame, incident, reactions))
         else:
             headline = self._calm()
         begin, end, at, operation = self.moment.look_at(incident)
@@ -265,11 +256,11 @@ class _Teller:
         lines = sorted(self.happened.values(), key=lambda line: line.at)
         concerned = self.blame.bad if incident is None else self.blame.hit(incident)
         has_failures = any(run.operations.outcome[i] for i in concerned)
-        note = self._note(headline)
+        note = self._note(headline, reactions)
         return Told(headline, note, lines, self.incidents, begin, end, at, operation, has_failures)
 
-    def _consequence(self, incident: Incident) -> str:
-        """The effects of a fault."""
+    def _consequence(self, incident: Incident, own: set[int]) -> str:
+        """The effects of a fault.  ``own``: the operations that evidence ties to it."""
         run, hit, when = self.run, self.blame.hit(incident), self._when(incident)
         lost = [i for i in hit if run.operations.outcome[i] != 0]
         gap = self.blame.gap(incident)
@@ -298,15 +289,15 @@ class _Teller:
         proved = [check for check in run.checks if check.promised]
         certain = bool(proved) and all(check.holds for check in proved)
         first = "Nothing was lost" if certain else "No operation failed"
-        if gap:
+        if gap and any(run.operations.begin[i] < gap[1] and run.operations.end[i] > gap[0] for i in own):
             return f"{first} {when}, but no operation succeeded for {seconds(gap[1] - gap[0])}."
-        late = [i for i in hit if self.took[i] > self.blame.slow]
+        late = [i for i in own if self.took[i] > self.blame.slow]
         if late:
             longest = seconds(max(self.took[i] for i in late))
             if len(late) == 1:
                 return f"{first} {when}, but one operation took {longest}."
             return f"{first} {when}, but {_count(len(late), 'operation')} took up to {longest}."
-        return f"{first} {when}{self._slower(incident)}."
+        return f"{first} {when}{self._slower(incident, own)}."
 
     def _besides(self, incident: Incident, gap: tuple[int, int] | None) -> str:
         """The sentences that follow a share of failures: an outage, and the failures before the fault."""
@@ -318,7 +309,7 @@ class _Teller:
             text += f" Before, {failed:,} of {len(before):,} had failed."
         return text
 
-    def _slower(self, incident: Incident) -> str:
+    def _slower(self, incident: Incident, own: set[int]) -> str:
         """A comparison of the operations' durations before and after."""
         o = self.run.operations
         before = sorted(self.took[i] for i in self.blame.good if o.end[i] <= incident.start)
@@ -333,7 +324,11 @@ class _Teller:
             return ", and no operation took longer than before"
         if after[-1] < _ABOUT * before[-1]:
             return ", and operations took about as long as before"
-        return f"; the slowest operation took {seconds(after[-1])}, up from {seconds(before[-1])}"
+        slowest = max((self.took[i] for i in own), default=0)
+        if slowest < _ABOUT * before[-1]:
+            return ", and most operations took about as long as before"
+        which = "the slowest operation" if slowest == after[-1] else "one operation"
+        return f"; {which} took {seconds(slowest)}, up from {seconds(before[-1])}"
 
     def _calm(self) -> str:
         """A description of a run without faults."""
@@ -345,7 +340,7 @@ class _Teller:
             return f"{share} last {_count(count, thing)} {'failed' if self.blame.bad else 'succeeded'}."
         if self.blame.bad:
             share = f"{len(self.blame.bad):,} of {_count(count, thing)}"
-            why = f" ({self._reasons(self.blame.bad)})" if self.latest else ""
+            why = f" ({reasons(self.run, self.blame.bad, explained=self.latest)})" if self.latest else ""
             return f"{share} failed, although no fault was injected{why}."
         costs = sorted(n for of, n in Counter(self.run.messages.operation).items() if of >= 0)
         if costs and costs[len(costs) // 2] >= 50:
@@ -373,7 +368,7 @@ class _Teller:
             return violated.headline
         return error.told() if (error := claim(run)) else broken(violated.promise, violated.detail)
 
-    def _note(self, headline: str) -> str:
+    def _note(self, headline: str, reactions: Reactions) -> str:
         """The settings of the run, and the counts that the headline lacks."""
         run = self.run
         roles = Counter(part.role for part in run.parts if part.role != "client")
@@ -383,7 +378,7 @@ class _Teller:
         load = f"{run.rate:g} operations/s" if run.rate else _count(run.clients or 1, "client")
         place = "simulated" if run.runtime == "sim" else "on this machine"
         text = f"{run.architecture} ({system}), {run.job}, {load}, {place}, seed {run.seed}."
-        late = sum(self.took[i] > self.blame.slow for i in self.blame.good)
+        late = {i for i in self.blame.good if self.took[i] > self.blame.slow}
         count = len(run.operations.begin)
         if run.violated is not None:
             named = self._problem().startswith("Broken: ")
@@ -397,13 +392,14 @@ class _Teller:
         if self.incidents and (late or failed):
             parts = []
             if late:
-                parts.append(f"{late:,} had to wait")
+                parts.append(f"{len(late):,} took more than {seconds(self.blame.slow)}")
             if failed:
                 parts.append(f"{failed:,} failed")
             which = f"the last {_count(count, 'operation')}"
             if not self.known_since:
                 which = f"the {_count(count, 'operation')} that ended in the whole run"
             text += f" Of {which}, {' and '.join(parts)}."
+            text += untied(self.blame, late, reactions)
         return text
 
     def _tell_happened(self, reactions: Reactions) -> None:
@@ -509,7 +505,7 @@ class _Teller:
         lost = [i for i in self.blame.hit(incident) if run.operations.outcome[i] != 0]
         if lost:
             failed = [run.operations.end[i] for i in lost]
-            why = self._reasons(lost)
+            why = reasons(self.run, lost, explained=self.latest)
             last = f" until {max(failed) / 1e6:.2f} s" if len(lost) > 1 else ""
             text = f"{_count(len(lost), 'operation')} failed{last} ({why})"
             if self.blame.goes_on(incident, failed):
@@ -518,7 +514,7 @@ class _Teller:
                 if self.latest:
                     so_far = f"{count} have failed so far, and the failures continue ({why})"
                     first = min(lost, key=lambda i: run.operations.end[i])
-                    text = f"operations begin to fail ({self._reasons([first])})"
+                    text = f"operations begin to fail ({reasons(self.run, [first], explained=self.latest)})"
                     self._add(min(failed), text, "bad", incident.start)
                     self._add(max(failed), so_far, "bad", incident.start)
             self._add(min(failed), text, "bad", incident.start)
@@ -529,14 +525,6 @@ class _Teller:
         elif self.latest:
             text = f"some operations succeed again, after {seconds(gap[1] - gap[0])} in which none did"
             self._add(gap[1], text, "good", incident.start)
-
-    def _reasons(self, failed: Sequence[int]) -> str:
-        """The most frequent codes of some failed operations; while the run goes on, with their meanings."""
-        counts = Counter(self.run.texts[self.run.operations.got[i]] for i in failed)
-        codes = [code for code, _ in counts.most_common(2)]
-        if not self.latest:
-            return ", ".join(codes)
-        return "; ".join(f"{code}: {_REASONS[code]}" if code in _REASONS else code for code in codes)
 
     def _is_one_way(self, incident: Incident) -> bool:
         """Whether no link in the other direction was cut at about the same time."""
