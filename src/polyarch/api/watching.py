@@ -22,6 +22,7 @@ from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.settings.resolve import is_own
 from polyarch.experiment.trial.spec import Question
 from polyarch.report.tradeoffs import claim
+from polyarch.report.view.cast import cast, definitions
 
 if TYPE_CHECKING:
     from polyarch.report.view.live import LivePage
@@ -62,8 +63,10 @@ def _lesson(q: Question) -> str:
     tradeoff = q.architecture.tradeoff
     if tradeoff is None:
         return ""
-    compared = claim(tradeoff, rival=_rival(q, tradeoff.against)) if _has_usual_job(q) else ""
-    return " ".join(filter(None, [_summary(type(q.architecture)), compared, _task(q)]))
+    compared = []
+    if _has_usual_job(q):
+        compared = [claim(tradeoff, rival=_rival(q, tradeoff.against)), definitions(tradeoff)]
+    return " ".join(filter(None, [_summary(type(q.architecture)), *compared, _task(q)]))
 
 
 def _task(q: Question) -> str:
@@ -121,12 +124,13 @@ class Recorded:
         q.recording = self.runs.append
         if conditions.duration is None:
             q.duration = LONGEST
-        guide = None
+        guide, legend = None, ""
         if tradeoff := q.architecture.tradeoff:
             is_staged = all(tradeoff.scene.get(name) == value for name, value in parameters.items())
             guide = Guide(tradeoff, explains=is_staged and _has_usual_job(q) and ":" not in q.called)
+            legend = cast(q.architecture)
         self.page = LivePage(
-            again, q.job.expected_refusals, lesson=_lesson(q), guide=guide, work=q.job,
+            again, q.job.expected_refusals, lesson=_lesson(q), legend=legend, guide=guide, work=q.job,
             locate=q.architecture.locate, architecture=q.called, job=type(q.job).name, runtime=q.runtime,
             seed=q.seed, parameters={**q.architecture.values, **q.job.values},
         )  # fmt: skip

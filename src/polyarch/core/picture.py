@@ -22,6 +22,8 @@ from polyarch.core.records import Record
 
 _MOST_CELLS = 256
 _LONGEST_TEXT = 120
+MOST_DELIVERED = 128
+"""The number of a node's latest deliveries that a picture holds."""
 
 
 class Cells(Record, omit_defaults=True):
@@ -63,6 +65,9 @@ class Picture:
     is an event."""
     fleeting: bool = False
     """Whether its role changes all the time, as that of a token's holder does.  Then a change is no event."""
+    delivered: Sequence[int] = ()
+    """The numbers of the latest messages that it has delivered, in order, if each is meant for all nodes.
+    The headline then counts the messages that some node has missed."""
 
 
 class Snapshot(Record, omit_defaults=True):
@@ -79,6 +84,7 @@ class Snapshot(Record, omit_defaults=True):
     cells: Cells | None = None
     news: str = ""
     fleeting: bool = False
+    delivered: tuple[int, ...] = ()
 
 
 def has_picture(node: object) -> bool:
@@ -113,6 +119,7 @@ def snapshot_of(node: Any) -> Snapshot:
             cells=None if picture.cells is None else _copied(picture.cells),
             news=_masked("", str(picture.news)[:1000]),
             fleeting=bool(picture.fleeting),
+            delivered=tuple(map(int, picture.delivered[-MOST_DELIVERED:])),
         )
     except Exception as error:
         return Snapshot(state={"picture() failed": _masked("", f"{type(error).__name__}: {error}")})

@@ -32,6 +32,9 @@ class Tradeoff:
     aftermath: str = ""
     """Why users experience what they do after that death.  The page shows it when any process of the same
     role is killed, and replaces ``{dead}`` with the name of that process."""
+    counter: str = ""
+    """A value of ``Picture.state`` that measures progress, such as ``blocks``.  The headline tells how it has
+    grown before and after that death."""
     events: tuple[str, ...]
     """Parts of the lines that the page lists after that death."""
     service: Literal["unharmed", "recovers", "degrades", "stops"] = "unharmed"

@@ -13,7 +13,6 @@ from polyarch.core.messages import rpc
 from polyarch.core.node import Node
 from polyarch.core.outcomes import Done
 from polyarch.core.parameters import parameter
-from polyarch.core.picture import Snapshot
 from polyarch.core.randomness import Random
 from polyarch.core.records import Record
 from polyarch.core.system import Verdict
@@ -122,14 +121,6 @@ class Broadcast(Job):
 
     async def prepare(self, client: Any) -> None:
         self.before, self.final = await members_of(client), ()
-
-    @staticmethod
-    def headline(pictures: Mapping[str, Snapshot]) -> str:
-        counts = [int(n) for one in pictures.values() if (n := one.state.get("messages", "")).isdecimal()]
-        if not any(counts):
-            return ""
-        held = f"{min(counts):,}" if min(counts) == max(counts) else f"{min(counts):,} to {max(counts):,}"
-        return f"Each of the {len(counts):,} living peers holds {held} of the published messages."
 
     def visits(self, random: Random) -> Iterator[Visit]:
         while True:

@@ -120,6 +120,16 @@ class Change(Record, array_like=True):
     """The sentence that tells the change of its role or its links; empty if only its state has changed."""
 
 
+class Delivered(Record, array_like=True):
+    """A node has delivered a message that is meant for all nodes."""
+
+    at: int
+    node: int
+    """Its index in ``Pictures.nodes``."""
+    message: int | None
+    """None: some of the node's deliveries are unknown."""
+
+
 class Pictures(Record):
     """The pictures of the nodes that declare one."""
 

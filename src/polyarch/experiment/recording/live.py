@@ -28,6 +28,7 @@ from polyarch.experiment.recording.format import (
     CALL,
     FAILURE,
     ONEWAY,
+    Delivered,
     Locate,
     Part,
     Run,
@@ -93,6 +94,10 @@ class LiveRecorder:
     def operations(self) -> list[tuple[int, Done]]:
         """The operations of the load so far, each with the number that its messages carry."""
         return self.session.perform(_operations)
+
+    def deliveries(self) -> list[Delivered]:
+        """The deliveries that ``recent`` has read since the last call."""
+        return self._pictures.deliveries()
 
     async def recent(self, x: Experimenter) -> tuple[Taken, list[tuple[int, Done]]]:
         """Events since the last call: a sample of the messages, and completed operations."""

@@ -5,9 +5,20 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
+import msgspec
+
 from polyarch.core import System
-from polyarch.core.picture import Snapshot, has_picture
-from polyarch.experiment.recording.format import ANSWER, CALL, FAILURE, Change, Pictures, Sent, in_words
+from polyarch.core.picture import MOST_DELIVERED, Snapshot, has_picture
+from polyarch.experiment.recording.format import (
+    ANSWER,
+    CALL,
+    FAILURE,
+    Change,
+    Delivered,
+    Pictures,
+    Sent,
+    in_words,
+)
 
 MOST_CHANGES = 20_000
 """Approximate number of changes in a recording."""
@@ -36,6 +47,7 @@ class PictureLog:
         self._changes: list[Change] = []
         self._unreported: list[Change] | None = None
         self._events = 0
+        self._deliveries: list[Delivered] = []
         self._arcs: dict[str, tuple[float, float]] = {}
         """The last arc that each node has owned, in the order of their changes."""
         self._failures: dict[str, dict[str, Sent]] = {}
@@ -91,6 +103,9 @@ class PictureLog:
         """Note a node's new picture.  ``cause``: the message that the node was handling."""
         before = self._latest.get(address)
         self._latest[address] = picture
+        if picture.delivered:
+            self._note_deliveries(at, address, before.delivered if before else (), picture.delivered)
+            picture = msgspec.structs.replace(picture, delivered=())  # they would bloat a recording
         says, former = "", self._former_owner(address, picture.owns)
         if before is not None and at > self._begin:
             says = sentence(address, before, picture, self._reason(at, address, before, picture, cause))
@@ -106,6 +121,20 @@ class PictureLog:
             self._unreported.append(change)
         if len(self._changes) > 3 * MOST_CHANGES:
             self._changes = thinned_changes(self._changes, MOST_CHANGES)
+
+    def _note_deliveries(self, at: int, address: str, before: Sequence[int], after: Sequence[int]) -> None:
+        if self._unreported is None and len(self._deliveries) > 3 * MOST_CHANGES:  # nobody is watching
+            self._deliveries = [Delivered(0, node, None) for node in range(len(self.addresses))]
+        node, time, known = self.numbers[address], (at - self._begin) // 1000, set(before)
+        new = [Delivered(time, node, message) for message in after if message not in known]
+        self._deliveries += new
+        if len(new) == MOST_DELIVERED:
+            self._deliveries.append(Delivered(time, node, None))
+
+    def deliveries(self) -> list[Delivered]:
+        """All deliveries since the last call."""
+        found, self._deliveries = self._deliveries, []
+        return found
 
     def whole(self) -> Pictures:
         """All changes so far."""

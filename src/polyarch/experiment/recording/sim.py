@@ -24,6 +24,7 @@ from polyarch.experiment.recording.format import (
     CALL,
     FAILURE,
     ONEWAY,
+    Delivered,
     Part,
     Sent,
     Taken,
@@ -212,6 +213,10 @@ class Recorder:
         nodes = [env.node for env in self.kernel.directory.values()]
         loads = [node for node in nodes if isinstance(node, LoadClient)]
         return [one for node in loads for one in zip(node.numbered, node.history)]
+
+    def deliveries(self) -> list[Delivered]:
+        """The deliveries that the pictures have shown since the last call."""
+        return self.pictures.deliveries()
 
     async def recent(self, x: Experimenter) -> tuple[Taken, list[tuple[int, Done]]]:
         """Events since the last call: a sample of the messages, and completed operations."""

@@ -23,7 +23,7 @@ from polyarch.core import Done, Failure, Future, Record, Task
 from polyarch.core.control import Experimenter
 from polyarch.experiment.interrupts import look
 from polyarch.experiment.load.generator import USUAL, Load, LoadClient
-from polyarch.experiment.recording.format import Locate, Run, Taken, assembled
+from polyarch.experiment.recording.format import Delivered, Locate, Run, Taken, assembled
 from polyarch.experiment.recording.live import LiveRecorder
 from polyarch.experiment.recording.news import Message, News, Operation
 from polyarch.experiment.recording.sim import Recorder
@@ -77,6 +77,7 @@ class Report(Record):
     """Operations that have succeeded since the load began; ``operations`` has only a sample."""
     failed: int = 0
     """Operations that have failed, or ended with an unknown outcome."""
+    deliveries: list[Delivered] = []
 
 
 @dataclasses.dataclass
@@ -313,6 +314,7 @@ class Steering:
                 problem=self._problem,
                 succeeded=self._succeeded,
                 failed=self._failed,
+                deliveries=recorder.deliveries(),
             )
         )
 

@@ -105,11 +105,13 @@ def live_headline(
     pictures: Mapping[int, Snapshot],
     unanswered: Collection[int],
     load: float,
+    measured: str = "",
 ) -> str:
     """An outage, or else the job's progress or the stuck operations, together with what has been lost.
-    ``pictures``: the latest of each node."""
+    ``pictures``: the latest of each node.  ``measured``: the progress, if it takes more than those to tell
+    it."""
     alive = living(run, pictures)
-    progress = job.headline(alive)
+    progress = measured or job.headline(alive)
     if stopped := outage(run, told, load) or ("" if progress else stalled(run, told, unanswered)):
         return stopped + backlog(unanswered)
     failures = told.headline if told.has_failures else ""
@@ -117,6 +119,8 @@ def live_headline(
         everybody = {run.pictures.nodes[node]: picture for node, picture in pictures.items()}
         dead = {address: picture for address, picture in everybody.items() if address not in alive}
         sentences = [progress, detection(run, alive), job.unfinished_work(dead), failures]
+        if told.incidents and run.rate and run.operations.begin and not failures:
+            sentences.append(stalled(run, told, unanswered) or stuck(run, told, unanswered) or told.headline)
     else:
         sentences = [failures, stuck(run, told, unanswered)]
     return " ".join(filter(None, sentences)) or told.headline

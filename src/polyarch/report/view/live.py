@@ -20,11 +20,13 @@ from polyarch.core import Job
 from polyarch.core.redaction import without_secrets
 from polyarch.experiment.recording.format import Recording, Run
 from polyarch.experiment.recording.steering import Order, Report, Steering
+from polyarch.report.view.crowding import Crowding
 from polyarch.report.view.guide import Guide
 from polyarch.report.view.headline import live_headline, living
 from polyarch.report.view.page import for_script, live_page, packaged, page_of
 from polyarch.report.view.past import Past
 from polyarch.report.view.private_server import PATIENCE, PrivateHandler, PrivateServer
+from polyarch.report.view.progress import growth
 from polyarch.report.view.telling import Happened, tell
 
 _BEHIND = 50
@@ -48,14 +50,17 @@ class LivePage:
         answers: frozenset[str],
         *,
         lesson: str = "",
+        legend: str = "",
         guide: Guide | None = None,
         work: Job | type[Job] = Job,
         **about: Any,
     ) -> None:
-        """``lesson``: what the architecture is.  ``guide``: what to try.  ``work``: the job.  The
-        others are the arguments of ``Steering``."""
+        """``lesson``: what the architecture is.  ``legend``: its roles and its variant.  ``guide``: what
+        to try.  ``work``: the job.  The others are the arguments of ``Steering``."""
         self.steering = Steering(self._tell, self._ending, again, answers, **about)
         self._lesson = lesson
+        self._legend = legend
+        self._crowding = Crowding()
         self._guide = guide
         self._job = work
         self._about = about
@@ -75,7 +80,7 @@ class LivePage:
 
     def html(self) -> str:
         """The initial page."""
-        return live_page(self._about["architecture"], self._about["job"], self._lesson)
+        return live_page(self._about["architecture"], self._about["job"], self._lesson, self._legend)
 
     def _tell(self, report: Report) -> None:
         """Send a report to all pages."""
@@ -108,6 +113,8 @@ class LivePage:
             if summary is not None:
                 status["told"] = without_secrets(self._in_words(self._past.with_events(summary), report.load))
             is_first = not self._latest
+            if is_first and run.runtime in ("local", "cluster"):  # containers would count as other programs
+                threading.Thread(target=self._crowding.watch, args=(self._server.ended,), daemon=True).start()
             nodes = {"nodes": run.pictures.nodes, "parts": run.pictures.parts}
             self._latest |= {**status, "parts": run.parts, "pictures": nodes}
             self._send(_EVERYTHING if thinned or is_first else _event("report", status | rows))
@@ -129,10 +136,15 @@ class LivePage:
         older = [line for line in self._effects if (line.effect_of or 0) < known_since]
         self._effects = older + [line for line in told.happened if line.effect_of is not None]
         happened = sorted([*told.happened, *older], key=lambda line: line.at)
+        past = self._past
+        progress = past.spread.headline(run, told.incidents)
+        if self._guide is not None and (counter := self._guide.tradeoff.counter):
+            progress = growth(counter, run, past.changes, told.incidents)
         headline = live_headline(
-            run, told, self._job, self._past.pictures, self._past.unanswered.values(), load
+            run, told, self._job, past.pictures, past.unanswered.values(), load, progress
         )
-        return {"headline": headline, "note": told.note, "happened": happened, **for_script(told)}
+        note = f"{told.note} {self._crowding.remark()}".rstrip()
+        return {"headline": headline, "note": note, "happened": happened, **for_script(told)}
 
     def _send(self, event: bytes) -> None:
         for queue in list(self._pages):

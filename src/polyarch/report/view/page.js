@@ -1,4 +1,4 @@
-/* Built by make web from web/: 72289ec59d0854fe5b73d3f0c2109cd37ede9efd694a4ef8c6989051aae942f9 */
+/* Built by make web from web/: 0aa085a7c60ff2e13182d4a465f6f5bea0e260bb5daff090afc28ee42cc503c9 */
 /* Contains dagre.  Copyright (c) 2012-2014 Chris Pettitt
 
 Permission is hereby granted, free of charge, to any person obtaining a copy

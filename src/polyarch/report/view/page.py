@@ -56,15 +56,20 @@ def page_of(recording: Recording) -> str:
     return framed(title, nav, "".join(articles), script)
 
 
-def live_page(name: str, job: str, lesson: str = "") -> str:
+def live_page(name: str, job: str, lesson: str = "", legend: str = "") -> str:
     """The page of a run that is starting: that of an empty recording, with controls for the run."""
+    paragraphs = []
+    if lesson:
+        paragraphs.append(f'<p class="lesson">{escape(lesson)} <b class="advice"></b></p>')
+    if legend:
+        paragraphs.append(f'<p class="cast">{escape(legend)}</p>')
     article = Template(packaged("article.html")).substitute(
         number=0,
         size="steered",
         headline=f"{escape(name)} is starting.",
         note=escape(f"{name}, {job}"),
         steering=packaged("steering.html"),
-        lesson=f'<p class="lesson">{escape(lesson)} <b class="advice"></b></p>' if lesson else "",
+        lesson="".join(paragraphs),
         still="",
         happened="",
         missing="",

@@ -14,6 +14,7 @@ from polyarch.experiment.recording.news import Message, Operation
 from polyarch.experiment.recording.pictures import MOST_CHANGES, thinned_changes
 from polyarch.experiment.recording.sim import LIMIT
 from polyarch.experiment.recording.steering import Report
+from polyarch.report.view.progress import Spread
 from polyarch.report.view.reactions import Reactions
 from polyarch.report.view.telling import VOTES
 
@@ -33,6 +34,7 @@ class Past:
         self.totals: list[tuple[int, int, int]] = []
         """At the time of each report, the numbers of successful and of failed operations."""
         self.reactions = Reactions()
+        self.spread = Spread()
         self.pictures: dict[int, Snapshot] = {}
         """The latest picture of each node."""
         self.unanswered: dict[int, int] = {}
@@ -57,6 +59,7 @@ class Past:
         for operation in report.operations:
             self.unanswered.pop(operation.number, None)
         self.reactions.read(run, report.messages)
+        self.spread.add(report.deliveries)
         self._votes += (row for row in report.messages if row.name in VOTES and not row.cause)
         if not self.totals or self.totals[-1][0] < run.duration:
             self.totals.append((run.duration, report.succeeded, report.failed))

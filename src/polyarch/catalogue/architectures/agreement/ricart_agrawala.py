@@ -35,7 +35,7 @@ from polyarch.jobs.mutex import Mutex
 
 
 class Process(Participant):
-    """One process."""
+    """Asks all other processes for permission before it uses the resource."""
 
     others: tuple[str, ...]
     """All processes, including this one."""

@@ -72,9 +72,9 @@ class GossipBroadcast(Architecture):
     tradeoff = Tradeoff(
         wins="seconds_to_last", pays="copies_per_delivery", against="multicast", scene={"fanout": 4},
         kill="peer-3", events=("notices that peer-3 is gone", "still sends tell() to peer-3"),
-        aftermath="Nobody notices or repairs anything, and copies that are sent to {dead} are lost. Each "
-        "peer gets several copies from random senders, so the others almost always get the message. A "
-        "client that called {dead} tries another peer.",
+        aftermath="The peers do not learn of the death, and the copies that they send to {dead} are lost. "
+        "Each peer usually gets several copies from random senders, but misses a message now and then, also "
+        "without a death. A client that called {dead} tries another peer.",
     )  # fmt: skip
 
     nodes: int = parameter(16, "peers", least=1)

@@ -278,7 +278,8 @@ class Member(BroadcastMember):
     def with_tree(self, overlay: Picture) -> Picture:
         """The picture of a peer of the overlay, with this member's parent and messages."""
         state = {"messages": len(self.store), **overlay.state}
-        return dataclasses.replace(overlay, links={"parent": self.parent}, state=state)
+        links = {"parent": self.parent}
+        return dataclasses.replace(overlay, links=links, state=state, delivered=self.latest_deliveries())
 
 
 class ChordMember(Chord, Member):

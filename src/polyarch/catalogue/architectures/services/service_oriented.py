@@ -172,7 +172,7 @@ class WeatherV2(Record):
 
 
 class WeatherService(Provider):
-    """The weather.  ``catalogue/components/scripts/weather.mjs`` is the same in JavaScript."""
+    """Tells the weather.  ``catalogue/components/scripts/weather.mjs`` is the same in JavaScript."""
 
     title = "The weather"
     service = "weather"

@@ -27,6 +27,7 @@ from zlib import crc32
 from polyarch.catalogue.blocks.overlays.asking import answers, survey
 from polyarch.catalogue.blocks.overlays.overlay import AT_ONCE, NotAMember
 from polyarch.core import Failure, Node, Picture, Record, Timeout, Unreachable, rpc
+from polyarch.core.picture import MOST_DELIVERED
 from polyarch.jobs.broadcast import Account, Broadcaster, Delivery, Members, members_of
 
 SPREAD = {
@@ -122,7 +123,11 @@ class BroadcastMember(Node):
         return Account(self.address, life, self.since, tuple(self.log), self.copies, self.sent)
 
     def picture(self) -> Picture:
-        return Picture(state={"messages": len(self.store)})
+        return Picture(state={"messages": len(self.store)}, delivered=self.latest_deliveries())
+
+    def latest_deliveries(self) -> list[int]:
+        """The numbers of the messages that its picture holds."""
+        return [delivery.message for delivery in self.log[-MOST_DELIVERED:]]
 
 
 class BroadcastClient(Broadcaster):

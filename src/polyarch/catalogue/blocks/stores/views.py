@@ -63,7 +63,7 @@ class CutOff(Refused, code="cut-off"):
 
 
 class Monitor(Node):
-    """Decides on views."""
+    """Watches the servers, and decides on views: which servers take part, and in which order."""
 
     servers: tuple[str, ...]
     """All servers that may become members, including those of the first view."""

@@ -138,7 +138,7 @@ class EdgeStats(Record):
 
 
 class Edge(Http):
-    """One cache."""
+    """A cache that serves the readers near it."""
 
     timeout = 10.0
     origin: str

@@ -358,8 +358,8 @@ class MobileCode(Architecture):
         wins="payload", unmeasured="makes each site run foreign code",
         against="mobile_code:paradigm=client-server", kill="site-3",
         events=("notices that site-3 is gone", "failed"), service="stops",
-        aftermath="A survey must visit every site, so each one fails while {dead} is down. The program does "
-        "not return a partial result.",
+        aftermath="A survey must visit every site, so all surveys fail while {dead} is down. The program "
+        "does not return a partial result.",
     )  # fmt: skip
 
     paradigm: Paradigm = parameter("remote-evaluation", "what moves")

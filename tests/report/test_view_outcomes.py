@@ -1,0 +1,185 @@
+"""The live page reports what has come of a death, and blames it only for that."""
+
+import contextlib
+import re
+import threading
+import types
+
+import msgspec
+import pytest
+
+import polyarch as pa
+from polyarch.core.picture import MOST_DELIVERED, Snapshot
+from polyarch.experiment import catalogue
+from polyarch.experiment.recording import steering
+from polyarch.experiment.recording.format import (
+    CALL,
+    Delivered,
+    Disturbance,
+    Messages,
+    Operations,
+    Part,
+    Pictures,
+    Run,
+)
+from polyarch.experiment.recording.news import Message
+from polyarch.experiment.recording.pictures import PictureLog
+from polyarch.report.view import crowding
+from polyarch.report.view.cast import cast
+from polyarch.report.view.live import LivePage
+from polyarch.report.view.progress import Spread
+from polyarch.report.view.reactions import Reactions
+from polyarch.report.view.reasons import reasons
+from polyarch.report.view.telling import tell
+
+SECOND = 1_000_000
+DEATH = Disturbance("crash", (1,), start=SECOND)
+
+
+def made(slow=(), took=130_000):
+    """Ten seconds with an operation every 25 ms, of which those with some numbers are slow."""
+    n = 400
+    begin = [25_000 * i for i in range(n)]
+    end = [at + (took if i in slow else 3000) for i, at in enumerate(begin)]
+    return Run(
+        architecture="replicated", job="shop", runtime="local", seed=0, command="", parameters={},
+        duration=10 * SECOND, rate=40.0, clients=None,
+        parts=(Part("client", "client"), *(Part(f"peer-{i}", "peer") for i in range(3))),
+        names=("put",), texts=("",), messages=Messages(), disturbances=(DEATH,),
+        operations=Operations(begin, end, [0] * n, [0] * n, [*range(n)], [0] * n, [0] * n),
+        pictures=Pictures(("peer-0", "peer-1", "peer-2"), (1, 2, 3)),
+    )  # fmt: skip
+
+
+def test_a_slow_operation_long_after_a_death_is_not_blamed_on_it():
+    told = tell(made(slow=(300, 350)), latest=True)
+    assert told.headline == (
+        "No operation failed when peer-0 died, and most operations took about as long as before."
+    )
+    assert told.note.endswith("2 took more than 15 ms. Nothing ties that slowness to a fault.")
+
+
+def test_a_pause_long_after_a_death_is_not_blamed_on_it():
+    assert "but" not in tell(made(slow=range(300, 340), took=SECOND), latest=True).headline
+
+
+def test_operations_under_way_at_a_death_and_those_behind_them_are_blamed_on_it():
+    told = tell(made(slow=(39, 43, 47, 300)), latest=True)
+    assert told.headline.endswith("but 3 operations took up to 0.13 s.")
+    assert told.note.endswith("Nothing ties 1 of the slow ones to a fault.")
+
+
+@pytest.mark.parametrize(("operation", "is_blamed"), [(301, True), (0, False)])
+def test_an_operation_that_met_the_dead_is_blamed_on_it_but_a_health_check_is_no_evidence(
+    operation, is_blamed
+):
+    run, reactions = made(slow=(300,)), Reactions()
+    reactions.read(run, [Message(1, 7_501_000, -1, 2, 1, CALL, "put", 0, 0, operation, "", -1, -1)])
+    headline = tell(run, latest=True, reactions=reactions).headline
+    assert headline.endswith("but one operation took 0.13 s.") is is_blamed
+
+
+@pytest.mark.parametrize(("shares", "remark"), [([3.0, 64.0, 20.0], "up to 64 %"), ([3.0, 9.0], "")])
+def test_other_programs_are_mentioned_if_they_have_taken_the_processors(monkeypatch, shares, remark):
+    ended, left = threading.Event(), iter(shares)
+
+    def elsewhere():
+        if (percent := next(left, 100.0)) == 100.0:  # the last period is cut short
+            ended.set()
+        return types.SimpleNamespace(watch=contextlib.nullcontext, percent=percent)
+
+    monkeypatch.setattr(crowding, "Elsewhere", elsewhere)
+    monkeypatch.setattr(crowding, "_PERIOD", 0.0)
+    measured = crowding.Crowding()
+    measured.watch(ended)
+    assert "".join(re.findall(r"up to \d+ %", measured.remark())) == remark
+
+
+def test_missed_messages_are_counted_before_and_after_a_death():
+    holders = {0.2: (0, 1, 2), 0.5: (0, 1), 2: (1, 2), 3: (1,), 4: (2,), 9.5: (1,)}
+    spread, run = Spread(), made()
+    for message, (at, nodes) in enumerate(holders.items()):
+        spread.add(Delivered(round(at * SECOND), node, message) for node in nodes)
+    assert spread.headline(run, tell(run).incidents) == (
+        "By 10.0 s, 2 of 6 published messages had reached all 2 living peers, and 1 could still spread. "
+        "Before peer-0 died, 1 of 2 failed to reach them all; since then, 2 of 3."
+    )
+    revived = msgspec.structs.replace(run, disturbances=(msgspec.structs.replace(DEATH, end=2 * SECOND),))
+    assert "all 2 peers that never died" in spread.headline(revived, tell(revived).incidents)
+
+
+def test_a_peer_with_more_deliveries_than_its_picture_holds_is_not_said_to_miss_any():
+    log, spread = PictureLog(catalogue.architecture("gossip")(nodes=3).system(), begin=0), Spread()
+    everything = tuple(range(MOST_DELIVERED + 10))
+    for count in range(1, len(everything) + 1):
+        log.add(count, "peer-1", Snapshot(delivered=everything[:count][-MOST_DELIVERED:]), None)
+    log.add(1000, "peer-2", Snapshot(delivered=everything[-MOST_DELIVERED:]), None)
+    spread.add(log.deliveries())
+    assert spread.headline(made(), []).endswith("deliveries are known. No peer has missed a message.")
+    assert not any(change.picture.delivered for change in log.whole().changes)
+
+
+@pytest.fixture
+def watched(monkeypatch):
+    """Runs a scene without waiting, and returns the page's last sentences and its HTML."""
+    clock, pages, ending = [0.0], [], LivePage._ending
+
+    def sleep(seconds):
+        clock[0] += seconds
+
+    def note(page):
+        pages.append(page)
+        ending(page)
+
+    monkeypatch.setattr(steering, "time", types.SimpleNamespace(monotonic=lambda: clock[0], sleep=sleep))
+    monkeypatch.setattr(LivePage, "_ending", note)
+
+    def watch(name, duration=4, **options):
+        fault = f"crash:{catalogue.architecture(name).tradeoff.kill}@2"
+        pa.run(name, on="sim", duration=duration, faults=fault, view=lambda _: None, **options)
+        return pages[-1]._latest["told"], pages[-1].html()
+
+    return watch
+
+
+@pytest.mark.parametrize(
+    ("name", "headline"),
+    [
+        ("gossip", r"By .* of \d+ published messages had reached all 15 living peers.* No operation failed"),
+        ("multicast", r"By .* of \d+ published messages had reached all 15 living peers"),
+        ("soft_state", r"The living servers report no lost sessions, and \d+ restored sessions\. No op"),
+        ("signed_cookies", r"The living servers report no lost sessions\. No operation failed"),
+        ("stateful_servers", r"The living servers report (\d+) lost sessions\. \1 .*operations failed"),
+        ("proof_of_work", r"The number of blocks has grown to \d+: by \d+ in the 2.0 s before miner-3 died"),
+        ("averaging", r"The living members estimate the mean at .*; their values now have the mean \d"),
+    ],
+)
+def test_the_headline_reports_the_outcome_in_the_terms_of_the_job(watched, name, headline):
+    told, _ = watched(name)
+    assert re.match(headline, told["headline"]), told["headline"]
+
+
+def test_the_page_names_the_variant_the_roles_and_the_terms(watched):
+    _, html = watched("mobile_code", duration=3, paradigm="mobile-agent")
+    assert "This run uses --paradigm mobile-agent (what moves)" in html
+    assert "home (“Queries the sites for the best offer”)" in html
+    assert "The p90 latency is the time within which" in watched("single_threaded", duration=3, rate=5)[1]
+
+
+def test_each_of_several_roles_is_explained():
+    for name, kind in catalogue.architectures().items():
+        roles = kind().system().roles
+        told = re.sub(r"“.*?”", "", cast(kind()).partition("Its roles are ")[2])
+        assert len(roles) == 1 or set(re.findall(r"[\w-]+", told)) == set(roles), name
+
+
+def test_no_aftermath_denies_that_a_death_is_noticed():
+    for name, kind in catalogue.architectures().items():
+        assert not re.search(r"(nobody|no one) (notices|learns)", kind.tradeoff.aftermath.lower()), name
+
+
+def test_a_broken_call_is_told_from_one_that_never_arrived():
+    run = msgspec.structs.replace(made(), texts=("broken", "unreachable"), operations=Operations(got=[0, 1]))
+    broken, unreachable = reasons(run, [0, 1], explained=True).split("; ")
+    assert broken.endswith("may be partly done")
+    assert unreachable.endswith("never arrived")
