@@ -6,7 +6,12 @@ import re
 from pathlib import Path
 from typing import Any
 
+import msgspec
 import pytest
+
+import polyarch as pa
+from polyarch.experiment.recording.format import Recording, load_recording
+from polyarch.report.view.page import write_recording
 
 pytestmark = pytest.mark.browser
 
@@ -110,6 +115,21 @@ def test_votes_and_appends_differ_in_colour_and_are_named_where_there_is_room(
     assert any(text.startswith("request_vote") for text in page.evaluate("polyarch.now.spacetime.labels"))
     page.get_by_role("button", name="Whole run").click()
     page.wait_for_function("polyarch.now.spacetime.labels.length === 0")
+
+
+def test_rows_are_grouped_by_role_and_nothing_is_left_unnamed(show: Any, tmp_path: Path) -> None:
+    file = tmp_path / "run.json"
+    pa.run("highly_available", on="sim", duration=1.0, rate=20.0, faults="crash:logic-0@0.5", record=file)
+    (run,) = load_recording(file).runs
+    unread = msgspec.structs.replace(run, names=("bytes",) * len(run.names))
+    page = show(write_recording(Recording((unread,)), tmp_path / "run.html"))
+    rows = page.evaluate("polyarch.now.spacetime.rows.map(who => polyarch.now.model.label(who))")
+    assert rows == ["clients", "front-0", "front-1", "logic-0", "logic-1", "data-0", "data-1", "data-2"]
+    page.get_by_role("button", name="Whole run").click()
+    page.locator(".kinds", has_text="traffic with PostgreSQL").wait_for()
+    page.locator(".happened button", has_text="notices that logic-0 is gone").click()
+    page.locator("select.node").select_option(label="logic-0")
+    page.locator(".state", has_text="statusdeadcalls").wait_for()
 
 
 def test_keys_do_the_same(show: Any, pages: dict[str, Path]) -> None:

@@ -98,7 +98,7 @@ def test_without_proof_nothing_is_said_to_be_safe() -> None:
 
 def test_a_pause_as_long_as_usual_is_no_outage() -> None:
     run = made(*[3000] * 120, disturbances=(CRASH,))
-    assert tell(run).headline.endswith("and no operation took longer than before.")
+    assert tell(run).headline.endswith("and no operation took longer than the slowest one before.")
     few = made(*[3000] * 6, every=500_000, disturbances=(CRASH,))  # two a second: it cannot be told
     assert "no operation succeeded" not in tell(few).headline
 
@@ -163,7 +163,9 @@ def test_an_election_is_told_in_its_order_with_its_causes() -> None:
     lines = [line.text for line in tell(recorded("raft", "kv", "crash:leader@1-2")).happened]
     assert re.fullmatch(r"server-\d, the leader, is killed", lines[0])
     assert re.fullmatch(r"a client notices that server-\d is gone: its call of \w+\(\) fails", lines[1])
-    assert re.fullmatch(r"a client sends its call of \w+\(\) to server-\d instead of server-\d", lines[2])
+    assert re.fullmatch(
+        r"a client retries its failed call of \w+\(\) on server-\d instead of server-\d", lines[2]
+    )
     assert re.fullmatch(r"server-\d times out, and asks for votes", lines[3])
     assert re.fullmatch(
         r"server-\d becomes candidate .*, because its election timeout has passed .*", lines[4]

@@ -4,6 +4,7 @@ import contextlib
 import re
 import threading
 import types
+import typing
 
 import msgspec
 import pytest
@@ -22,9 +23,10 @@ from polyarch.experiment.recording.format import (
     Pictures,
     Run,
 )
-from polyarch.experiment.recording.news import Message
+from polyarch.experiment.recording.news import Message, Operation
 from polyarch.experiment.recording.pictures import PictureLog
 from polyarch.report.view import crowding
+from polyarch.report.view.addressees import Addressees
 from polyarch.report.view.cast import cast
 from polyarch.report.view.live import LivePage
 from polyarch.report.view.progress import Spread
@@ -161,9 +163,75 @@ def test_the_headline_reports_the_outcome_in_the_terms_of_the_job(watched, name,
 
 def test_the_page_names_the_variant_the_roles_and_the_terms(watched):
     _, html = watched("mobile_code", duration=3, paradigm="mobile-agent")
-    assert "This run uses --paradigm mobile-agent (what moves)" in html
+    assert (
+        "This run uses --paradigm mobile-agent (the code travels from site to site with its answers)" in html
+    )
     assert "home (“Queries the sites for the best offer”)" in html
     assert "The p90 latency is the time within which" in watched("single_threaded", duration=3, rate=5)[1]
+
+
+def test_the_page_gives_the_numbers_that_matter():
+    told = cast(catalogue.architecture("quorum")())
+    assert "--n 3 (servers that hold a key), --r 2 (servers that a read waits for), --w 2 (" in told
+    assert "--servers" not in told
+    map_reduce = catalogue.architecture("map_reduce")
+    assert "--slow 4 (number of slow workers)" in cast(map_reduce(slow=4))
+    assert "--deadline 5 (timeout for a worker, in seconds)" in cast(map_reduce())
+    assert "0: never" not in cast(map_reduce())
+    assert "0: never" in cast(map_reduce(backup=0))
+
+
+def test_a_choice_without_a_meaning_is_not_named():
+    assert "--checkout" not in cast(catalogue.architecture("highly_available")())
+
+
+def test_declared_settings_and_variants_exist():
+    for name, kind in catalogue.architectures().items():
+        numbers = {one.name for one in kind.parameters.values() if type(one.default) in (int, float)}
+        choices = {f"{one.option} {v}" for one in kind.parameters.values() for v in typing.get_args(one.type)}
+        assert numbers.issuperset(kind.tradeoff.settings), name
+        assert choices.issuperset(kind.tradeoff.variants), name
+
+
+@pytest.mark.parametrize("name", ["bully", "chang_roberts"])
+def test_an_election_leads_with_its_winner_and_confines_the_failures(watched, name):
+    assert re.fullmatch(
+        r"(\S+) became the leader [\d.]+ ms after (\S+) died\. All 9 living processes follow the leader \1\. "
+        r"Only requests that clients sent to \2 itself have failed: \d+ so far\.",
+        watched(name)[0]["headline"],
+    )
+
+
+@pytest.mark.parametrize(
+    ("asked", "failed", "is_confined"),
+    [((1, 1), 1, True), ((2,), 1, False), ((2, 1), 1, False), ((), 1, False), ((1,), 2, False)],
+)
+def test_failures_are_confined_only_if_each_is_known_to_have_asked_the_dead_alone(asked, failed, is_confined):
+    run, addressees = msgspec.structs.replace(made(), runtime="sim"), Addressees()
+    calls = [Message(1, 2 * SECOND, -1, 0, target, CALL, "put", 0, 0, 7, "", -1, -1) for target in asked]
+    ended = [Operation(7, 2 * SECOND, 3 * SECOND, "put", 1, 0, "", "unreachable")]
+    addressees.add(types.SimpleNamespace(run=run, messages=calls, operations=ended, failed=failed))
+    assert bool(addressees.sentence(run, tell(run).incidents)) is is_confined
+
+
+def test_routine_news_has_one_line_and_redone_work_is_told(watched):
+    lines = [line.text for line in watched("map_reduce", duration=6)[0]["happened"]]
+    (routine,) = (line for line in lines if "late task" in line and "worker-5" not in line)
+    assert re.match(r"routine, seen \d+ times before the first fault and [1-9]\d* since; ", routine)
+    assert "the master assigns the lost map tasks of worker-5 to other workers" in lines
+
+
+@pytest.mark.parametrize(("second", "is_explained"), [(1.5, False), (9, True)])
+def test_messages_long_after_a_death_are_explained(second, is_explained):
+    run, reactions = made(), Reactions()
+    reactions.read(run, [Message(1, round(second * SECOND), -1, 2, 1, CALL, "put", 0, 0, 0, "", -1, -1)] * 3)
+    line = (
+        "at least 3 messages have gone to peer-0 since its death, most often put(); "
+        "their senders cannot know that it will stay dead"
+    )
+    assert (
+        line in [one.text for one in tell(run, latest=True, reactions=reactions).happened]
+    ) is is_explained
 
 
 def test_each_of_several_roles_is_explained():

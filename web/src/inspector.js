@@ -64,7 +64,8 @@ export class Inspector {
       const names = [to].flat().filter(Boolean).map((name) => this.#renamed(name));
       return names.slice(0, NAMES).join(", ") + (names.length > NAMES ? ` and ${names.length - NAMES} more` : "") || "none";
     };
-    const down = { crash: "dead; this was its last state", pause: "paused" }[nodes.state(node, at)];
+    const hasState = nodes.list[node].pictures.length > 0;
+    const down = { crash: hasState ? "dead; its last state follows" : "dead", pause: "paused" }[nodes.state(node, at)];
     const degrees = (turn) => `${Math.round(360 * turn)}°`, share = ([from, to]) => (100 * ((to - from + 1) % 1 || 1)).toFixed(1);
     const applies = ([name, to]) => name !== role || to.length > 0; // a leader does not lack a leader
     const facts = [
@@ -76,7 +77,7 @@ export class Inspector {
       ...[...Object.entries(links), ...Object.entries(knows)].filter(applies).map(([name, to]) => [name, listed(to)]),
       cells?.values.length && [cells.name, cells.values.map((value) => (value === true ? "■" : value === false ? "□" : `${value} `)).join("")],
     ];
-    if (!nodes.list[node].pictures.length) {
+    if (!hasState) {
       const wires = [...model.wires.values()], names = (those) => listed(those.map((who) => model.label(who)));
       facts.push(["calls", names(wires.filter(({ from }) => from === node).map(({ to }) => to))]);
       facts.push(["called by", names(wires.filter(({ to }) => to === node).map(({ from }) => from))]);

@@ -58,7 +58,7 @@ export class Layout {
     });
   }
 
-  /** The processes from top to bottom in the diagram of messages: each is followed by those that it asks most. */
+  /** The processes from top to bottom in the diagram of messages: each role is followed by those that it asks most. */
   get order() {
     const { model } = this;
     return this.#once("order", model.many || model.wires.size, () => {
@@ -70,7 +70,8 @@ export class Layout {
         for (const { from, to } of wires) if (from === who && !seen.has(to)) visit(to);
       };
       visit(CLIENTS);
-      return [...new Set([...seen, ...all])];
+      const roles = Map.groupBy(new Set([...seen, ...all]), (who) => model.parts[who].role);
+      return [...roles.values()].flatMap((those) => those.sort((a, b) => a - b));
     });
   }
 

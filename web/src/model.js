@@ -110,6 +110,10 @@ export class Model {
   /** The kind of a message: the name of its method, which a reply shares; for HTTP, the request's method. */
   topic(i) {
     const name = this.names[this.name[i]], asked = this.isReply(i) ? this.call[i] : i;
+    if (name === "bytes") { // of a protocol that the proxies do not read
+      const { component, role } = this.parts[this.isReply(i) ? this.source[i] : this.target[i]];
+      return `traffic with ${component || role}`;
+    }
     return (name === "http" && asked >= 0 && /^[A-Z]+(?= )/.exec(this.texts[this.text[asked]])?.[0]) || name;
   }
 

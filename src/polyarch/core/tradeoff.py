@@ -25,6 +25,11 @@ class Tradeoff:
     """Options with which the mechanism can be seen: parameters, and ``rate`` or ``clients``."""
     measured: Mapping[str, object] = dataclasses.field(default_factory=dict)
     """Further options that only the measurement of the two figures needs, such as a ``fault``."""
+    settings: tuple[str, ...] = ()
+    """The numeric parameters on which its description or its aftermath depends.  The page gives their values,
+    and those of all numbers that differ from their defaults."""
+    variants: Mapping[str, str] = dataclasses.field(default_factory=dict)
+    """The meanings of choices that matter, by ``option value``.  The page names no other choice."""
     kill: str
     """The process whose death teaches most, ``leader``, or the role that ``when`` names."""
     when: str = ""

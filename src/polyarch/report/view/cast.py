@@ -1,9 +1,9 @@
-"""Explains the names on the page of a run that goes on: its roles, its variant, and its figures."""
+"""Explains the names on the page of a run that goes on: its roles, its settings, and its figures."""
 
 import re
-import typing
 
 from polyarch.core import Architecture, Tradeoff
+from polyarch.core.parameters import Parameter
 from polyarch.core.system import Role
 
 _TERMS = {"latency p90": "The p90 latency is the time within which 90 % of the operations end."}
@@ -11,8 +11,9 @@ _TERMS = {"latency p90": "The p90 latency is the time within which 90 % of the o
 
 
 def cast(architecture: Architecture) -> str:
-    """The variant that runs, and what each role is for."""
-    return " ".join(filter(None, [_variant(architecture), _roles(architecture)]))
+    """The settings of the run, and what each role is for."""
+    settings = _settings(architecture, architecture.tradeoff) if architecture.tradeoff else ""
+    return " ".join(filter(None, [settings, _roles(architecture)]))
 
 
 def definitions(tradeoff: Tradeoff) -> str:
@@ -20,15 +21,24 @@ def definitions(tradeoff: Tradeoff) -> str:
     return " ".join(_TERMS[figure] for figure in tradeoff.figures if figure in _TERMS)
 
 
-def _variant(architecture: Architecture) -> str:
-    """The values of the parameters that choose among named alternatives."""
-    choices = []
+def _settings(architecture: Architecture, tradeoff: Tradeoff) -> str:
+    """The values of the parameters that matter, each with its meaning."""
+    told = []
     for name, parameter in architecture.parameters.items():
-        if typing.get_origin(parameter.type) is typing.Literal and (value := architecture.values[name]):
-            meaning = re.split(r"[:;]| \(", parameter.doc)[0]
-            choice = f"--{parameter.option} {value}"
-            choices.append(f"{choice} ({meaning})" if meaning else choice)
-    return f"This run uses {', '.join(choices)}." if choices else ""
+        value = architecture.values[name]
+        if meaning := tradeoff.variants.get(f"{parameter.option} {value}"):
+            told.append(f"--{parameter.option} {value} ({meaning})")
+        elif type(value) in (int, float) and (name in tradeoff.settings or value != parameter.default):
+            told.append(f"--{parameter.option} {value:.12g} ({_quantity(parameter, value)})")
+    return f"This run uses {', '.join(told)}." if told else ""
+
+
+def _quantity(parameter: Parameter, value: float) -> str:
+    """What a number measures, without the remarks on other values."""
+    what, *remarks = parameter.doc.split("; ")
+    if parameter.unit:
+        what += f", in {'seconds' if parameter.unit == 's' else parameter.unit}"
+    return "; ".join([what, *(remark for remark in remarks if remark.startswith(f"{value:.12g}:"))])
 
 
 def _roles(architecture: Architecture) -> str:

@@ -6,6 +6,7 @@ from polyarch.core import Job
 from polyarch.core.picture import Snapshot
 from polyarch.experiment.recording.format import Run
 from polyarch.report.view.page import band
+from polyarch.report.view.structure import OFFICES, role_at, with_article
 from polyarch.report.view.telling import Told, seconds
 
 _SILENT = 1_000_000
@@ -90,6 +91,24 @@ def detection(run: Run, pictures: Mapping[str, Snapshot]) -> str:
     return f"It took {seconds(max(declared.values()))} until all of them considered {name} dead."
 
 
+def succession(run: Run, told: Told, pictures: Mapping[str, Snapshot]) -> str:
+    """Who has the office of a leader that has died, and how soon it got it; empty until somebody has.
+    ``pictures``: those of the living nodes."""
+    if not told.incidents or not (death := told.incidents[-1]).led or death.kind != "crash" or death.who[1:]:
+        return ""
+    office = role_at(run, death.who[0], death.start)
+    if office not in ("leader", *OFFICES):
+        return ""
+    holders = {name for name, picture in pictures.items() if picture.role == office}
+    for change in run.pictures.changes:
+        name = run.pictures.nodes[change.node]
+        is_promoted = change.picture.role == office and " becomes " in change.says
+        if change.at > death.start and is_promoted and name in holders:
+            delay = seconds(change.at - death.start)
+            return f"{name} became {with_article(office)} {delay} after {death.name} died."
+    return ""
+
+
 def living(run: Run, pictures: Mapping[int, Snapshot]) -> dict[str, Snapshot]:
     """The pictures of the nodes that run now, by address."""
     crashes = (fault for fault in run.disturbances if fault.kind == "crash" and fault.end is None)
@@ -106,10 +125,11 @@ def live_headline(
     unanswered: Collection[int],
     load: float,
     measured: str = "",
+    direct: str = "",
 ) -> str:
     """An outage, or else the job's progress or the stuck operations, together with what has been lost.
     ``pictures``: the latest of each node.  ``measured``: the progress, if it takes more than those to tell
-    it."""
+    it.  ``direct``: a sentence that confines the failures to requests for the dead process."""
     alive = living(run, pictures)
     progress = measured or job.headline(alive)
     if stopped := outage(run, told, load) or ("" if progress else stalled(run, told, unanswered)):
@@ -118,9 +138,10 @@ def live_headline(
     if progress:
         everybody = {run.pictures.nodes[node]: picture for node, picture in pictures.items()}
         dead = {address: picture for address, picture in everybody.items() if address not in alive}
-        sentences = [progress, detection(run, alive), job.unfinished_work(dead), failures]
+        sentences = [progress, detection(run, alive), job.unfinished_work(dead), direct or failures]
         if told.incidents and run.rate and run.operations.begin and not failures:
             sentences.append(stalled(run, told, unanswered) or stuck(run, told, unanswered) or told.headline)
     else:
-        sentences = [failures, stuck(run, told, unanswered)]
-    return " ".join(filter(None, sentences)) or told.headline
+        sentences = [failures, direct, stuck(run, told, unanswered)]
+    account = " ".join(filter(None, sentences)) or told.headline
+    return f"{succession(run, told, alive)} {account}".lstrip()

@@ -140,8 +140,9 @@ class LivePage:
         progress = past.spread.headline(run, told.incidents)
         if self._guide is not None and (counter := self._guide.tradeoff.counter):
             progress = growth(counter, run, past.changes, told.incidents)
+        direct = past.addressees.sentence(run, told.incidents)
         headline = live_headline(
-            run, told, self._job, past.pictures, past.unanswered.values(), load, progress
+            run, told, self._job, past.pictures, past.unanswered.values(), load, progress, direct
         )
         note = f"{told.note} {self._crowding.remark()}".rstrip()
         return {"headline": headline, "note": note, "happened": happened, **for_script(told)}

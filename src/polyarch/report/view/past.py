@@ -14,6 +14,7 @@ from polyarch.experiment.recording.news import Message, Operation
 from polyarch.experiment.recording.pictures import MOST_CHANGES, thinned_changes
 from polyarch.experiment.recording.sim import LIMIT
 from polyarch.experiment.recording.steering import Report
+from polyarch.report.view.addressees import Addressees
 from polyarch.report.view.progress import Spread
 from polyarch.report.view.reactions import Reactions
 from polyarch.report.view.telling import VOTES
@@ -35,6 +36,7 @@ class Past:
         """At the time of each report, the numbers of successful and of failed operations."""
         self.reactions = Reactions()
         self.spread = Spread()
+        self.addressees = Addressees()
         self.pictures: dict[int, Snapshot] = {}
         """The latest picture of each node."""
         self.unanswered: dict[int, int] = {}
@@ -59,6 +61,7 @@ class Past:
         for operation in report.operations:
             self.unanswered.pop(operation.number, None)
         self.reactions.read(run, report.messages)
+        self.addressees.add(report)
         self.spread.add(report.deliveries)
         self._votes += (row for row in report.messages if row.name in VOTES and not row.cause)
         if not self.totals or self.totals[-1][0] < run.duration:

@@ -1,7 +1,7 @@
 """Finds in the messages who noticed a death, and who was asked in place of the dead process."""
 
 import dataclasses
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from polyarch.experiment.recording.format import CALL, FAILURE, ONEWAY, Disturbance, Run
@@ -10,6 +10,10 @@ from polyarch.experiment.recording.news import Message
 _FOLLOWED = 50
 """The most failed calls on a dead process whose callers are followed."""
 _REMEMBERED = 10_000
+_NAMELESS = ("http", "bytes")
+"""Names of messages that are not those of methods."""
+_PERSISTENT = 2_000_000
+"""A message to a process that has been dead for so many microseconds needs an explanation."""
 
 
 @dataclasses.dataclass
@@ -25,6 +29,10 @@ class _Death:
     """The first call that repeats a failed one on another process of the role."""
     meetings: deque[int] = dataclasses.field(default_factory=lambda: deque(maxlen=_REMEMBERED))
     """The latest times at which an operation sent something to the dead process."""
+    sent: Counter[str] = dataclasses.field(default_factory=Counter)
+    """The numbers of the messages to the dead process, by name."""
+    last: int = 0
+    """When the latest of them was sent."""
 
 
 class Reactions:
@@ -46,8 +54,12 @@ class Reactions:
             return
         following = [(key[0], one) for key, one in self._deaths.items() if one.failures and not one.instead]
         for message in messages:
-            if message.operation and (death := self._death(crashes, message.target, message.sent)):
-                death.meetings.append(message.sent)
+            if death := self._death(crashes, message.target, message.sent):
+                if message.operation:
+                    death.meetings.append(message.sent)
+                if message.kind in (CALL, ONEWAY):
+                    death.sent[message.name] += 1
+                    death.last = max(death.last, message.sent)
             if message.kind == FAILURE and (death := self._death(crashes, message.source, message.sent)):
                 if not death.failures:
                     following = [*following[-_FOLLOWED:], (message.source, death)]
@@ -114,10 +126,19 @@ class Reactions:
             yield first.sent, f"{who} still sends {first.name}() to {whom}, and gets no error"
         if repeated:
             call, part = min(repeated, key=lambda pair: pair[0].sent)
-            text = (
-                f"{named(call.source)} sends {_call(call)} to {named(call.target)} instead of {named(part)}"
-            )
-            yield call.sent, text
+            who, other = named(call.source), named(call.target)
+            yield call.sent, f"{who} retries {_call(call, 'failed ')} on {other} instead of {named(part)}"
+
+    def persistence(
+        self, dead: Sequence[int], since: int, named: Callable[[int], str]
+    ) -> Iterator[tuple[int, str]]:
+        """A line for each of these processes that was still sent messages long after its crash."""
+        for (part, at), death in self._deaths.items():
+            if part in dead and since <= at <= death.last - _PERSISTENT and death.sent.total() > 1:
+                ((name, _),) = death.sent.most_common(1)
+                kind = "" if name in _NAMELESS else f", most often {name}()"
+                count = f"at least {death.sent.total():,} messages have gone to {named(part)} since its death"
+                yield death.last, f"{count}{kind}; their senders cannot know that it will stay dead"
 
 
 def reactions_in(run: Run) -> Reactions:
@@ -143,5 +164,6 @@ def _sent(message: Message) -> int:
     return message.sent
 
 
-def _call(message: Message) -> str:
-    return "its request" if message.name == "http" else f"its call of {message.name}()"
+def _call(message: Message, adjective: str = "") -> str:
+    what = "request" if message.name in _NAMELESS else f"call of {message.name}()"
+    return f"its {adjective}{what}"

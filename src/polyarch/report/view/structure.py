@@ -49,9 +49,9 @@ def chosen_changes(run: Run, *, latest: bool) -> tuple[list[Change], int]:
 
 
 def _without_routine(run: Run, events: list[Change]) -> list[Change]:
-    """Omit the changes of links before the first fault.  Omit later changes and news of the kinds that were
-    usual until then, unless they name a node that a fault has struck."""
-    first = min((fault.start for fault in run.disturbances), default=run.duration + 1)
+    """Omit the changes of links before the first fault.  Omit changes and news of the kinds that were usual
+    until then, unless they name a node that a fault has struck."""
+    first = _first_fault(run)
     usual = Counter(_kind(change) for change in events if change.at < first)
     usual_news = Counter(_verb(change) for change in events if change.at < first and _is_news(change))
     repairing = set(map(id, repairs(run)))
@@ -60,10 +60,30 @@ def _without_routine(run: Run, events: list[Change]) -> list[Change]:
         if " becomes " in change.says or id(change) in repairing:
             return False
         if _is_news(change):
-            return change.at >= first and usual_news[_verb(change)] >= _ROUTINE
+            return usual_news[_verb(change)] >= _ROUTINE
         return change.at < first or usual[_kind(change)] >= _ROUTINE
 
     return [change for change in events if not is_routine(change)]
+
+
+def routine_lines(run: Run) -> Iterator[tuple[int, str]]:
+    """For each kind of routine news, one line with a count and the latest example."""
+    events, first = _events(run), _first_fault(run)
+    unusual = set(map(id, _without_routine(run, events)))
+    kinds: dict[tuple[str, ...], list[Change]] = {}
+    for change in events:
+        if _is_news(change) and id(change) not in unusual:
+            kinds.setdefault(_verb(change), []).append(change)
+    for changes in kinds.values():
+        count = f"{len(changes):,} times so far"
+        if run.disturbances:
+            before = sum(change.at < first for change in changes)
+            count = f"{before:,} times before the first fault and {len(changes) - before:,} since"
+        yield changes[-1].at, f"routine, seen {count}; the latest case: {changes[-1].says}"
+
+
+def _first_fault(run: Run) -> int:
+    return min((fault.start for fault in run.disturbances), default=run.duration + 1)
 
 
 def _kind(change: Change) -> str:
@@ -87,27 +107,30 @@ def lines_of(run: Run, changes: list[Change], *, latest: bool) -> Iterator[tuple
     unaware, repairing = _links_to_the_dead(run), set(map(id, repairs(run)))
     moments = sorted(at for fault in run.disturbances for at in (fault.start, fault.end) if at is not None)
     shown: Counter[tuple[object, ...]] = Counter()
-    omitted: list[Change] = []
+    omitted: list[tuple[list[Change], str]] = []
     for group in _groups(changes, _IN_A_ROW if latest else _TOGETHER):
         first, *others = group
         dead = unaware.get(id(first), [])
-        if latest and (period := bisect.bisect_right(moments, first.at)) and " becomes " not in first.says:
-            verb = "" if dead else _predicate(first).partition(" ")[0]
-            kind = period, verb, _kind(first), id(first) in repairing
-            shown[kind] += 1
-            if shown[kind] > (1 if dead else _ALIKE):
-                omitted += group
-                continue
         text = first.says
         if dead:
             text += f"; it does not know that {_listed(dead)} {'are' if dead[1:] else 'is'} dead"
         if others:
             by = f"by {others[-1].at / 1e6:.2f} s, " if others[-1].at - first.at > 10 * _TOGETHER else ""
             text += f"; {by}the same goes for {_listed([_subject(other) for other in others])}"
+        if latest and (period := bisect.bisect_right(moments, first.at)) and " becomes " not in first.says:
+            verb = "" if dead else _predicate(first).partition(" ")[0]
+            kind = period, verb, _kind(first), id(first) in repairing
+            shown[kind] += 1
+            if shown[kind] > (1 if dead else _ALIKE):
+                omitted.append((group, text))
+                continue
         yield first.at, text
     if omitted:
-        count = f"{len(omitted):,} similar events are" if omitted[1:] else "one similar event is"
-        yield omitted[-1].at, f"up to here, {count} not listed; select a node to see its own"
+        group, text = omitted[-1]
+        if omitted[1:]:  # a single line takes no more room than its count
+            count = sum(len(those) for those, _ in omitted)
+            text = f"up to here, {count:,} similar events are not listed; select a node to see its own"
+        yield group[-1 if omitted[1:] else 0].at, text
 
 
 def _groups(changes: list[Change], within: int) -> list[list[Change]]:

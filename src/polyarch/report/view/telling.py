@@ -22,7 +22,14 @@ from polyarch.report.view.misreads import claim
 from polyarch.report.view.moment import FirstMoment
 from polyarch.report.view.reactions import Reactions, reactions_in
 from polyarch.report.view.reasons import reasons
-from polyarch.report.view.structure import OFFICES, chosen_changes, lines_of, role_at, with_article
+from polyarch.report.view.structure import (
+    OFFICES,
+    chosen_changes,
+    lines_of,
+    role_at,
+    routine_lines,
+    with_article,
+)
 from polyarch.report.view.ties import tied, untied
 from polyarch.runtimes.faults.kinds import FAULTS, SECONDS
 
@@ -321,7 +328,7 @@ class _Teller:
             usual, now = before[len(before) // 2], after[len(after) // 2]
             return f"; operations took {seconds(now)} instead of {seconds(usual)}"
         if after[-1] <= before[-1]:
-            return ", and no operation took longer than before"
+            return ", and no operation took longer than the slowest one before"
         if after[-1] < _ABOUT * before[-1]:
             return ", and operations took about as long as before"
         slowest = max((self.took[i] for i in own), default=0)
@@ -414,6 +421,9 @@ class _Teller:
             dead = incident.who if incident.kind == "crash" else ()
             for at, text in reactions.lines(dead, incident.start, incident.start + _TOGETHER, self._actor):
                 self._add(at, text)
+            if self.latest and incident.end is None:
+                for at, text in reactions.persistence(dead, incident.start, self._actor):
+                    self._add(at, text)
         self._tell_structure()
         violated = run.violated
         if violated is not None:
@@ -442,7 +452,8 @@ class _Teller:
         parts = self.run.parts
         roles = Counter(part.role for part in parts)
         single = {part.name: self._named([i]) for i, part in enumerate(parts) if roles[part.role] == 1}
-        for at, text in lines_of(self.run, changes, latest=self.latest):
+        routine = routine_lines(self.run) if self.latest else ()
+        for at, text in (*lines_of(self.run, changes, latest=self.latest), *routine):
             self._add(at, re.sub(r"[^\s,;:]+", lambda word: single.get(word[0], word[0]), text))
         if omitted and not self.latest:
             at = self.run.duration if self.run.violated is None else self.run.violated.at

@@ -185,6 +185,7 @@ class Chain(Guarded):
     tradeoff = Tradeoff(
         wins=VITAL, pays="mean latency of put", against="single_server", kill="leader",
         events=("misses the pings of", "becomes tail"),
+        settings=("lease",),
         aftermath="The master misses the pings of {dead}, and removes it from the chain. Until then no "
         "write can pass through the whole chain, so clients wait and retry. Then its neighbour takes over "
         "its role.",

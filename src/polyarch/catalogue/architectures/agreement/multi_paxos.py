@@ -388,6 +388,7 @@ class MultiPaxos(Guarded):
     tradeoff = Tradeoff(
         wins=VITAL, pays="messages per operation", against="single_server", kill="leader",
         events=("times out, and asks for votes", "becomes leader"),
+        settings=("election_timeout",),
         aftermath="Nothing is decided without a leader, so clients wait and retry. Another server times "
         "out, runs phase 1 with a majority, and takes over every command that may have been chosen.",
     )  # fmt: skip

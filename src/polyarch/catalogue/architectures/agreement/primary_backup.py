@@ -109,6 +109,7 @@ class PrimaryBackup(Guarded):
     tradeoff = Tradeoff(
         wins=VITAL, pays="mean latency of put", against="single_server", kill="leader",
         events=("misses the pings of", "becomes primary"),
+        settings=("lease",),
         aftermath="The monitor misses the pings of {dead}, waits until its lease has ended, and makes a "
         "backup the primary. Clients wait and retry meanwhile. The backup already has every acknowledged "
         "write.",

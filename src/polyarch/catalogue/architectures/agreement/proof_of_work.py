@@ -478,6 +478,7 @@ class ProofOfWork(Architecture):
     tradeoff = Tradeoff(
         wins=VITAL, pays="latency p50", against="two_phase_commit", scene={"rate": 20}, kill="miner-3",
         events=("notices that miner-3 is gone", "instead of miner-3"), counter="blocks",
+        settings=("interval",),
         aftermath="Every miner has the whole chain, so clients turn to another one. The computing power of "
         "{dead} is missing, so on average blocks take longer to find. They are found at random times, so "
         "long waits also occur without any fault.",

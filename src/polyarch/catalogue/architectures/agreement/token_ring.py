@@ -213,6 +213,7 @@ class TokenRing(Architecture):
         scene={"nodes": 12, "rate": 80}, kill="holder", when="holder",
         events=("finds that no station has the token, and creates token 2", "as its successor instead of"),
         service="degrades",
+        settings=("lost_after",),
         aftermath="The ring skips {dead}. If it held the token, nobody can enter until the monitor, "
         "station-0, misses the token and creates a new one; a dead monitor cannot do that. Each client "
         "enters through one particular station, so the clients of {dead} keep failing.",

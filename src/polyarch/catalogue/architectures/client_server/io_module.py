@@ -79,7 +79,7 @@ class Program(Computing):
 
 
 class IoModuleServer(Architecture):
-    """A program and its I/O module on one machine: a function, a thread, a process or a socket away."""
+    """A program calls an I/O module on the same machine, either in its own process or in a separate one."""
 
     name = "io_module"
     source = "Tanenbaum and van Steen, Distributed Systems, 4th ed., sections 3.1 and 4.1"
@@ -90,6 +90,12 @@ class IoModuleServer(Architecture):
         pays="call_us", unmeasured="isolates the program from faults of its module",
         against="io_module:boundary=function", kill="module-0",
         events=("notices that the module is gone", "failed"), service="stops",
+        variants={
+            "boundary function": "the module is a function of the program",
+            "boundary thread": "the module is a thread of the program",
+            "boundary process": "the module is a separate process, called by messages",
+            "boundary socket": "the module is a separate process, called over HTTP",
+        },
         aftermath="The program needs its module for every request, so all of them fail. The program itself "
         "survives, because the module runs in a separate process.",
     )  # fmt: skip

@@ -114,6 +114,7 @@ class SoftState(SessionServers):
         wins="sessions_lost", pays="bytes per operation", against="stateful_servers",
         measured={"fault": "crash:server-0@1-2"}, kill="server-0",
         events=("notices that server-0 is gone", "instead of server-0", "restores the session of"),
+        settings=("lease",),
         aftermath="The switch sends the users of {dead} to other servers. These do not know the sessions, "
         "so each browser sends its own copy, which costs one more request.",
     )  # fmt: skip

@@ -77,6 +77,7 @@ class ThreadPool(Architecture):
         wins="latency p90", pays="refused_share", against="thread_per_connection:threads=10000",
         measured={"rate": 1500}, kill="server-0", events=("notices that the server is gone", "failed"),
         service="stops",
+        settings=("threads", "queue"),
         aftermath="There is no other server, so every request fails until it is revived.",
     )  # fmt: skip
 

@@ -229,6 +229,12 @@ class ServiceMapping(Architecture):
     tradeoff = Tradeoff(
         wins="saturation throughput", pays="cores", against="service_mapping:mapping=one", kill="server-1",
         events=("notices that server-1 is gone", "failed"), service="degrades",
+        variants={
+            "mapping one": "a single server has all keys",
+            "mapping partition": "each server has a part of the keys",
+            "mapping replicate": "each server has all keys",
+            "mapping cache": "the first server has all keys, and the others cache them",
+        },
         aftermath="Each key is on one server only. Requests for the keys of {dead} fail until it is "
         "revived, and all others succeed.",
     )  # fmt: skip

@@ -270,6 +270,7 @@ class DistributedDatabase(Architecture):
     tradeoff = Tradeoff(
         wins=VITAL, pays="messages per operation", against="single_server", kill="server-0",
         events=("notices that the database server-0 is gone", "instead of the database server-0"),
+        settings=("copies",),
         aftermath="Each row is on several servers, and the living ones are still a majority. The gateways "
         "use those, without an election and without moving any data.",
     )  # fmt: skip

@@ -317,6 +317,7 @@ class PeerStorage(Architecture):
         wins="lost_files", pays="upkeep", against="peer_storage:needed=1:pieces=2",
         measured={"fault": "crash:25%:peer@0.1-2"}, kill="peer-3",
         events=("as its successor instead of peer-3", "restores lost pieces"),
+        settings=("needed", "pieces"),
         aftermath="The ring closes around {dead}. Each file has enough pieces on other peers, so it can "
         "still be read, and the missing pieces are made again.",
     )  # fmt: skip

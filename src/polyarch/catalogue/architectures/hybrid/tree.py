@@ -91,6 +91,7 @@ class Tree(Architecture):
     tradeoff = Tradeoff(
         wins="first_client_s", pays="last_client_s", against="swarm", kill="peer-0",
         events=("notices that peer-0 is gone", "as its parent instead of peer-0", "becomes a seed"),
+        settings=("fanout",),
         aftermath="A client gets the file only from its parent, so any children of {dead} turn to their "
         "grandparent. Its link is then shared by more children, so their downloads take longer.",
     )  # fmt: skip

@@ -244,8 +244,14 @@ class MessageBroker(Architecture):
         against="message_broker:delivery=at-most-once", scene={"work": 0.018},
         measured={"batch": 8, "fault": "crash:consumer-0@1-2", "rate": 150}, kill="broker-0",
         events=("notices that the broker is gone",), service="stops",
+        variants={
+            "delivery at-most-once": "an event may be lost, but is never repeated",
+            "delivery at-least-once": "an event is sent until it is acknowledged, so it may arrive twice",
+            "delivery effectively-once": "an event may arrive twice, but duplicates are ignored",
+        },
         aftermath="Every event passes through the broker. Until it is revived, consumers get nothing, and "
-        "producers retry for some seconds and then give up.",
+        "producers wait and retry. If it stays dead for long enough, they give up, and their operations "
+        "fail.",
     )  # fmt: skip
 
     broker: Literal["nats", "redis"] = parameter("nats", "the broker on live runtimes")

@@ -241,6 +241,10 @@ class WorkMigration(Architecture):
         wins="latency p90", pays="messages per operation", against="work_migration:initiative=none",
         scene={"work": 0.01, "blocks": 0, "rate": 700}, kill="computer-3",
         events=("notices that computer-3 is gone", "failed"), service="degrades",
+        variants={
+            "initiative sender": "a loaded computer looks for one that can take its work",
+            "initiative receiver": "an idle computer asks others for work",
+        },
         aftermath="The other computers go on, and execute at home any request that they had sent to {dead}. "
         "The users of {dead} have no other computer, so their requests keep failing.",
     )  # fmt: skip

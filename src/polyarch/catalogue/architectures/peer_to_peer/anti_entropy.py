@@ -194,6 +194,11 @@ class AntiEntropyBroadcast(Architecture):
     tradeoff = Tradeoff(
         wins="copies_per_delivery", pays="seconds_to_last", against="gossip", kill="peer-3",
         events=("notices that peer-3 is gone", "instead of peer-3"),
+        variants={
+            "style push": "a peer sends what the other lacks",
+            "style pull": "a peer fetches what it lacks",
+            "style push-pull": "both peers get what they lack",
+        },
         aftermath="There is no structure to repair. An exchange with {dead} fails, and the next one is with "
         "another random peer, so every living peer still gets each message. A client that called {dead} "
         "tries another peer.",

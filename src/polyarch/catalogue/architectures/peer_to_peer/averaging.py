@@ -222,6 +222,7 @@ class Averaging(Architecture):
     tradeoff = Tradeoff(
         pays="error", unmeasured="needs no coordinator", measured={"fault": "loss:10%@0-4"}, kill="peer-3",
         events=("notices that peer-3 is gone", "failed"), service="degrades",
+        settings=("period", "epoch"),
         aftermath="The others go on averaging. The part of the sum that {dead} held is lost, so the "
         "estimate is wrong until the next epoch. Values that clients change also count only from then on. "
         "Requests that are addressed to {dead} itself keep failing.",

@@ -130,6 +130,7 @@ class FloodingOverlay(UnstructuredOverlay):
     tradeoff = Tradeoff(
         wins="upkeep", pays="messages per operation", against="chord", kill="peer-3",
         events=("drops the neighbour peer-3", "adds the neighbour"), service="degrades",
+        settings=("ttl", "copies"),
         aftermath="The neighbours of {dead} drop it and link to other peers, so searches still spread. "
         "Searches for keys that only {dead} had keep failing, because no peer inherits them.",
     )  # fmt: skip

@@ -353,9 +353,10 @@ class HyParViewOverlay(ViewsOverlay):
     tradeoff = Tradeoff(
         wins="copies_per_delivery", pays="upkeep", against="cyclon", scene={"active": 3}, kill="peer-3",
         events=("notices that peer-3 is gone", "drops the neighbour peer-3"),
-        aftermath="The neighbours of {dead} notice at once that their connections have broken, and ask peers "
-        "of their passive views to take its place. A peer without a free place refuses, unless the asker has "
-        "no neighbour left. Messages still reach every living peer.",
+        aftermath="The neighbours of {dead} notice at once that their connections have broken, and ask "
+        "peers of their passive views to take its place. The place may stay empty, because a peer whose own "
+        "places are full refuses, unless the asker has no neighbour left. Messages still reach every living "
+        "peer.",
     )  # fmt: skip
 
     active: int = parameter(5, "active view size (2 forms rings)", least=3)

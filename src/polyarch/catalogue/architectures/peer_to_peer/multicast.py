@@ -317,8 +317,8 @@ class Multicast(Architecture):
     tradeoff = Tradeoff(
         wins="copies_per_delivery", pays="seconds_to_last", against="gossip", kill="peer-3",
         events=("notices that peer-3 is gone", "as its parent instead of peer-3"),
-        aftermath="The children of {dead} find new parents by routing to the rendezvous again. Until then, "
-        "they and the peers below them can miss messages.",
+        aftermath="If {dead} had children, they find new parents by routing to the rendezvous again. Until "
+        "then, they and the peers below them can miss messages.",
     )  # fmt: skip
 
     nodes: int = parameter(16, "peers", least=1)

@@ -177,6 +177,12 @@ class RumourMongering(Architecture):
     tradeoff = Tradeoff(
         wins="messages_per_delivery", pays="seconds_to_last", against="anti_entropy", kill="peer-3",
         events=("notices that peer-3 is gone", "instead of peer-3"),
+        settings=("k",),
+        variants={
+            "style push": "a peer sends its rumours to another",
+            "style pull": "a peer asks another for rumours",
+            "style push-pull": "both peers send their rumours",
+        },
         aftermath="There is no structure to repair. Peers go on telling random others, so the rumour "
         "spreads around {dead}. A client that called {dead} tries another peer.",
     )  # fmt: skip

@@ -285,6 +285,7 @@ class ScampOverlay(ViewsOverlay):
     tradeoff = Tradeoff(
         wins="links", pays="upkeep", against="cyclon", kill="peer-3",
         events=("notices that peer-3 is gone", "instead of peer-3"),
+        settings=("lease",),
         aftermath="Nobody announces the death, so links to {dead} stay until their leases end. Each peer is "
         "in several views, so messages still reach the others. A client that called {dead} tries another "
         "peer.",

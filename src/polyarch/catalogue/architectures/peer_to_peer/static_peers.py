@@ -135,6 +135,7 @@ class StaticPeers(Architecture):
     tradeoff = Tradeoff(
         wins="hops", pays="links", against="chord", scene={"nodes": 32}, kill="peer-3",
         events=("notices that peer-3 is gone", "instead of peer-3"),
+        settings=("shun",),
         aftermath="Every peer knows all others. One whose lookup runs into {dead} asks the next peer on the "
         "ring instead, and avoids {dead} for a while. Nobody else is told.",
     )  # fmt: skip

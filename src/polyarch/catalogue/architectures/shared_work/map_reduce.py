@@ -124,6 +124,7 @@ class Master(Words):
                 return outcome.table
             for number in outcome.lost:
                 if maps[number].done and maps[number].result.worker == where[number]:
+                    self.desk.units.news = f"assigns the lost map tasks of {where[number]} to other workers"
                     maps[number] = self.spawn(self.desk.do(tasks[number]))
 
     @rpc(timeout=10.0)
@@ -222,8 +223,10 @@ class MapReduce(Architecture):
         wins="latency p50", pays="wasted", against="map_reduce:backup=0", scene={"slow": 4, "clients": 1},
         measured={"duration": 30}, kill="worker-5",
         events=("notices that worker-5 is gone", "gives up on worker-5"),
-        aftermath="The master gives up on {dead}, and assigns its tasks to other workers. A task can safely "
-        "run twice, so the job only takes longer.",
+        settings=("deadline", "backup", "slowness"),
+        aftermath="If {dead} had a task, or results that are still needed, other workers do that work "
+        "again, which is safe. That can delay the current job, but slow workers may delay a job just as "
+        "much. Later jobs run without {dead}.",
     )  # fmt: skip
 
     nodes: int = parameter(10, "workers", least=1)

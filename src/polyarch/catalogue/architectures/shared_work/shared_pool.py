@@ -207,8 +207,8 @@ class SharedPool(Architecture):
         wins="latency p90", unmeasured="isolates its users less", against="shared_pool:sharing=own",
         scene={"rate": 500}, kill="machine-1",
         events=("notices that machine-1 is gone", "instead of machine-1"),
-        aftermath="The scheduler gives the tasks of {dead} to other machines. The pool is smaller, so tasks "
-        "may wait longer.",
+        aftermath="If {dead} had tasks, the scheduler gives them to other machines. The pool is smaller, so "
+        "tasks may wait longer.",
     )  # fmt: skip
 
     def build(self, system: System) -> None:

@@ -366,6 +366,13 @@ class TwoTier(Architecture):
     tradeoff = Tradeoff(
         wins="messages per operation", pays="saturation throughput", against="two_tier:split=d",
         kill="server-0", events=("notices that the server is gone", "failed"), service="stops",
+        variants={
+            "split a": "the client only displays the screen",
+            "split b": "the client has the user interface, and the server has the logic and the data",
+            "split c": "the client has the user interface, and checks the input",
+            "split d": "the client has the user interface and the logic, and the server has the data",
+            "split e": "the client has the user interface, the logic and a cache of the data",
+        },
         aftermath="The data is on the server, so operations that need it fail until it is revived. "
         "Acknowledged changes are safe on its disk.",
     )  # fmt: skip

@@ -423,8 +423,10 @@ class Quorum(Guarded):
     tradeoff = Tradeoff(
         wins=VITAL, pays="messages per operation", against="single_server", kill="server-0",
         events=("notices that server-0 is gone", "instead of server-0"),
-        aftermath="Each key has several replicas, and the living ones still make up the quorums for reads "
-        "and writes. Clients turn to another server, and no election is needed.",
+        settings=("n", "r", "w"),
+        aftermath="The living replicas of each key still make up the quorums for reads and writes. Clients "
+        "turn to another server, and no election is needed. {dead} remains a replica of its keys, so the "
+        "others keep trying it, and go on without its answers.",
     )  # fmt: skip
 
     servers: int = parameter(5, "servers on the ring", least=1)

@@ -63,6 +63,7 @@ class RaftStore(Guarded):
     tradeoff = Tradeoff(
         wins=VITAL, pays="messages per operation", against="single_server", kill="leader",
         events=("times out, and asks for votes", "becomes leader"),
+        settings=("election_timeout", "heartbeat"),
         aftermath="Only a leader serves clients, so they wait and retry. A follower misses the heartbeats, "
         "and wins an election. It has every committed write, because a majority stored each of them.",
     )  # fmt: skip

@@ -283,6 +283,7 @@ class DnsRoundRobin(Architecture):
         kill="server-1",
         events=("failed", "leaves server-1 out of its answers", "as its cached address instead of server-1"),
         service="recovers",
+        settings=("ttl", "check"),
         aftermath="The name server stops giving out {dead} after its next health check, but it cannot "
         "withdraw earlier answers. A resolver that has cached this address keeps sending its clients there "
         "until the TTL of 5 s ends. The failures stop when the last such resolver has asked again.",

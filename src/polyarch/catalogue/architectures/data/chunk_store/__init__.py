@@ -186,6 +186,11 @@ class ChunkStore(Architecture):
     tradeoff = Tradeoff(
         wins="fullest_share", pays="cores", against="chunk_store:nodes=3", kill="server-1",
         events=("notices that server-1 is gone", "instead of server-1"),
+        settings=("replicas",),
+        variants={
+            "placement random": "any servers may share a chunk",
+            "placement copysets": "a chunk's replicas are on one of a few fixed groups of servers",
+        },
         aftermath="Each chunk has replicas on other servers, so a client that finds {dead} gone reads "
         "another replica. Some operations take longer.",
     )  # fmt: skip

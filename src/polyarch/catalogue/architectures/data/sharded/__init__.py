@@ -372,6 +372,10 @@ class Sharded(Guarded):
     tradeoff = Tradeoff(
         wins="saturation throughput", pays="cores", against="single_server", measured={"handler_cost": "1ms"},
         kill="shard-1", events=("notices that shard-1 is gone", "failed"), service="degrades",
+        variants={
+            "by hash": "the hash of a key decides its shard",
+            "by range": "each shard has ranges of consecutive keys",
+        },
         aftermath="Each key is on one shard only. Operations on the keys of {dead} are retried for some "
         "seconds, and then fail. The other keys are not affected.",
     )  # fmt: skip

@@ -358,6 +358,12 @@ class MobileCode(Architecture):
         wins="payload", unmeasured="makes each site run foreign code",
         against="mobile_code:paradigm=client-server", kill="site-3",
         events=("notices that site-3 is gone", "failed"), service="stops",
+        variants={
+            "paradigm client-server": "the home fetches the records from each site",
+            "paradigm remote-evaluation": "the home sends the code to each site, which runs it",
+            "paradigm code-on-demand": "each site fetches the code from the home, and runs it",
+            "paradigm mobile-agent": "the code travels from site to site with its answers",
+        },
         aftermath="A survey must visit every site, so all surveys fail while {dead} is down. The program "
         "does not return a partial result.",
     )  # fmt: skip

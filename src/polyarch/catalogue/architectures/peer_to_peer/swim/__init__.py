@@ -391,6 +391,7 @@ class SwimGroup(Architecture):
         wins="wrongly_dead", pays="detection_s", against="swim:suspicion=0",
         measured={"fault": "loss:10%@0-12", "churn": "poisson:0.5:crash", "duration": 13}, kill="peer-3",
         events=("suspects peer-3", "considers peer-3 dead"), service="degrades",
+        settings=("period", "suspicion"),
         aftermath="A member whose ping gets no answer asks others to try, and then suspects {dead}. The "
         "suspicion spreads with the pings. {dead} cannot refute it, so after a timeout everyone considers "
         "it dead. "

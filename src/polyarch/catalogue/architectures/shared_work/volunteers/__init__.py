@@ -196,8 +196,10 @@ class Volunteers(Architecture):
         wins="wrong", pays="wasted", against="volunteers:quorum=1", scene={"liars": 2},
         measured={"duration": 15}, kill="volunteer-7",
         events=("gives the late task", "volunteer-7 to "),
-        aftermath="The project never calls a volunteer, so it does not notice the death. A task of {dead} "
-        "merely becomes late, and is then given to another volunteer, so its result is delayed.",
+        settings=("quorum", "deadline"),
+        aftermath="The project never calls a volunteer, so it does not notice the death. If {dead} had a "
+        "task, that task merely becomes late, and goes to another volunteer, as the tasks of slow "
+        "volunteers do.",
     )  # fmt: skip
 
     nodes: int = parameter(20, "volunteers", least=1)
