@@ -15,6 +15,7 @@ from polyarch.experiment import catalogue
 from polyarch.experiment.recording import steering
 from polyarch.experiment.recording.format import (
     CALL,
+    FAILURE,
     Delivered,
     Disturbance,
     Messages,
@@ -232,6 +233,18 @@ def test_messages_long_after_a_death_are_explained(second, is_explained):
     assert (
         line in [one.text for one in tell(run, latest=True, reactions=reactions).happened]
     ) is is_explained
+
+
+@pytest.mark.parametrize(("text", "is_retry"), [("a", True), ("b", False)])
+def test_the_retry_of_a_call_that_the_death_broke_is_told(text, is_retry):
+    run, reactions = made(), Reactions()
+    call = Message(1, SECOND - 500, 100, 0, 1, CALL, "put", 0, 1, 7, "a", -1, -1)
+    failure = Message(2, SECOND, 100, 1, 0, FAILURE, "put", 1, 1, 7, "broken", -1, -1)
+    again = Message(3, SECOND + 500, 100, 0, 2, CALL, "put", 2, 3, 7, text, -1, -1)
+    reactions.read(msgspec.structs.replace(run, disturbances=()), [call])
+    reactions.read(run, [failure, again])
+    lines = [one.text for one in tell(run, latest=True, reactions=reactions).happened]
+    assert ("a client retries its failed call of put() on peer-1 instead of peer-0" in lines) is is_retry
 
 
 def test_each_of_several_roles_is_explained():

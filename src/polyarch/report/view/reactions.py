@@ -10,6 +10,7 @@ from polyarch.experiment.recording.news import Message
 _FOLLOWED = 50
 """The most failed calls on a dead process whose callers are followed."""
 _REMEMBERED = 10_000
+_UNDER_WAY = 1000
 _NAMELESS = ("http", "bytes")
 """Names of messages that are not those of methods."""
 _PERSISTENT = 2_000_000
@@ -43,6 +44,8 @@ class Reactions:
         """The reactions to each crash, by the dead process and the time of its death."""
         self._asked: set[tuple[int, int, str, int]] = set()
         """The recent calls of operations, so that a call on everybody is not taken for a change of mind."""
+        self._calls: deque[Message] = deque(maxlen=_UNDER_WAY)
+        """The latest calls, of which a death may break some."""
 
     def read(self, run: Run, messages: Iterable[Message]) -> None:
         """``run``: the processes, and the faults so far."""
@@ -51,6 +54,7 @@ class Reactions:
             if fault.kind == "crash":
                 crashes.setdefault(fault.who[0], []).append(fault)
         if not crashes:
+            self._calls += (message for message in messages if message.kind == CALL)
             return
         following = [(key[0], one) for key, one in self._deaths.items() if one.failures and not one.instead]
         for message in messages:
@@ -65,12 +69,14 @@ class Reactions:
                     following = [*following[-_FOLLOWED:], (message.source, death)]
                 if len(death.failures) < _FOLLOWED:
                     death.failures.append(message)
+                    death.calls |= {one.number: one.text for one in self._calls if one.number == message.call}
             elif message.kind == ONEWAY and (death := self._death(crashes, message.target, message.sent)):
                 death.unheard = death.unheard or message
             elif message.kind == CALL and (death := self._death(crashes, message.target, message.sent)):
                 if len(death.calls) < _FOLLOWED:
                     death.calls[message.number] = message.text
             elif message.kind == CALL:
+                self._calls.append(message)
                 self._read_call(run, message, following)
 
     def _death(self, crashes: dict[int, list[Disturbance]], part: int, at: int) -> _Death | None:
@@ -151,7 +157,8 @@ def reactions_in(run: Run) -> Reactions:
         )
         for i in range(len(m.sent))
     )  # fmt: skip
-    found.read(run, rows)
+    if run.disturbances:
+        found.read(run, rows)
     return found
 
 

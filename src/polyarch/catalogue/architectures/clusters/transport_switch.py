@@ -46,9 +46,9 @@ class TransportLayerSwitch(Architecture):
         pays="load_imbalance", unmeasured="does less work for each request", against="application_switch",
         measured={"clients": 2, "blocks": 0, "duration": 1}, kill="server-1",
         events=("notices that server-1 is gone", "instead of server-1"), service="recovers",
-        aftermath="When {dead} refuses a new connection, the switch connects to another server, and the user "
-        "notices nothing. But it sees only bytes, so it cannot repeat a request that was already under way; "
-        "such a request fails.",
+        aftermath="When {dead} refuses a new connection, the switch tries another server, and the user "
+        "notices nothing. But it sees only bytes, so it cannot repeat a request that had already reached "
+        "{dead}. If there was such a request, it fails.",
     )  # fmt: skip
 
     servers: int = parameter(4, "servers behind the switch", least=1, most=10_000)
