@@ -164,7 +164,7 @@ def test_an_election_is_told_in_its_order_with_its_causes() -> None:
     assert re.fullmatch(r"server-\d, the leader, is killed", lines[0])
     assert re.fullmatch(r"a client notices that server-\d is gone: its call of \w+\(\) fails", lines[1])
     assert re.fullmatch(
-        r"a client retries its failed call of \w+\(\) on server-\d instead of server-\d", lines[2]
+        r"a client retries a failed call of \w+\(\) on server-\d instead of server-\d", lines[2]
     )
     assert re.fullmatch(r"server-\d times out, and asks for votes", lines[3])
     assert re.fullmatch(

@@ -244,7 +244,7 @@ def test_the_retry_of_a_call_that_the_death_broke_is_told(text, is_retry):
     reactions.read(msgspec.structs.replace(run, disturbances=()), [call])
     reactions.read(run, [failure, again])
     lines = [one.text for one in tell(run, latest=True, reactions=reactions).happened]
-    assert ("a client retries its failed call of put() on peer-1 instead of peer-0" in lines) is is_retry
+    assert ("a client retries a failed call of put() on peer-1 instead of peer-0" in lines) is is_retry
 
 
 def test_each_of_several_roles_is_explained():

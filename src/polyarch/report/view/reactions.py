@@ -133,7 +133,7 @@ class Reactions:
         if repeated:
             call, part = min(repeated, key=lambda pair: pair[0].sent)
             who, other = named(call.source), named(call.target)
-            yield call.sent, f"{who} retries {_call(call, 'failed ')} on {other} instead of {named(part)}"
+            yield call.sent, f"{who} retries {_call(call, 'a failed')} on {other} instead of {named(part)}"
 
     def persistence(
         self, dead: Sequence[int], since: int, named: Callable[[int], str]
@@ -171,6 +171,6 @@ def _sent(message: Message) -> int:
     return message.sent
 
 
-def _call(message: Message, adjective: str = "") -> str:
+def _call(message: Message, article: str = "its") -> str:
     what = "request" if message.name in _NAMELESS else f"call of {message.name}()"
-    return f"its {adjective}{what}"
+    return f"{article} {what}"

@@ -192,7 +192,9 @@ class ChunkStore(Architecture):
             "placement copysets": "a chunk's replicas are on one of a few fixed groups of servers",
         },
         aftermath="Each chunk has replicas on other servers, so a client that finds {dead} gone reads "
-        "another replica. Some operations take longer.",
+        "another replica. The master does not learn of the death, and still chooses {dead} for new chunks. "
+        "Such a write fails, and its client asks for other servers, so some operations take longer. Nobody "
+        "replaces the lost replicas.",
     )  # fmt: skip
 
     nodes: int = parameter(9, "servers", least=1)
