@@ -118,8 +118,9 @@ def choose_(
     """Find the cheapest architecture and size that meet your targets.
 
     Given the description of your application (``polyarch new example tickets``), it generates the
-    architectures, sizes each role, and ranks them by their monthly cost.  The keys of its machine are options
-    too, such as --cores 4,8 and --price 70.
+    architectures, sizes each role, and ranks them by their monthly cost.  A simpler one wins if it costs up
+    to 5 % more, or 50 % if it avoids shards.  The keys of its machine are options too, such as --cores 4,8
+    and --price 70.
 
     Given your own system and a --rate, it measures one use, chooses, and checks that it works there.  With
     --survive any, it ends with a real failover.

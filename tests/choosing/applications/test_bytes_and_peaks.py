@@ -125,7 +125,7 @@ def test_a_queue_needs_a_peak_and_a_deadline_to_save_machines(described):
     ("more", "shards"),
     [("", 1), ("expect: [cost<400]", 1), ("expect: [cost<380]", 3), ("machine: {cores: [2, 4]}", 2)],
 )
-def test_shards_win_only_for_lack_of_a_larger_machine_or_of_money(described, more, shards):
+def test_shards_that_save_little_win_only_for_lack_of_a_larger_machine_or_of_money(described, more, shards):
     """Five busy cores fit three shards of 2 for 350, and two of 4 or one machine of 8 for 385."""
     path = described("rate: 100", "requests: {get: {steps: [web 100ms, read a 50ms]}}", more, FREE)
     best, said = answer(path, "replicated")

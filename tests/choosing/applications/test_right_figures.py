@@ -6,6 +6,10 @@ from test_short_answer import choice_of
 
 import polyarch as pa
 from polyarch.choosing.applications.reader import read
+from polyarch.choosing.search import outlook
+from polyarch.choosing.search.choice import estimate
+from polyarch.choosing.search.search import Needs
+from polyarch.experiment.settings.options import Conditions
 from polyarch.report.choice.rollout import order_sentence
 from polyarch.report.choice.summary import summary
 
@@ -117,3 +121,20 @@ def test_a_standby_gets_no_reads(described):
 def test_an_overload_names_its_resource(described):
     path = described("rate: 232", ONE_CORE[0], "machine: {cores: 2}", FREE)
     assert search_of(path, "one_server").result().sized.limit == "the cores of the server would be 116 % busy"
+
+
+@pytest.mark.parametrize(("gateway", "winner"), [(0, "functions"), (10, "replicated")])
+def test_avoiding_shards_is_worth_only_so_much(described, gateway, winner):
+    """The outbox of the servers overloads the largest database.  Functions need none."""
+    path = described(
+        "rate: 100", "survive: any", "machine: {cores: 2}", "overheads: {outbox: 5ms}",
+        "requests: {put: {steps: [web 1ms, insert a 15ms, later mail 1ms]}}",
+        f"prices: {{gateway: {gateway}}}",
+    )  # fmt: skip
+    candidates = ("replicated", {"consumers": 0}), ("functions", {})
+    needs = Needs(search_of(path, "replicated").model, candidates, Conditions(), None, survive=True)
+    choice = estimate(needs)
+    rows = {one.architecture: one for one in (choice.best, *choice.runners_up)}
+    assert rows["replicated"].parameters["shards"] > rows["functions"].parameters["shards"] == 1
+    assert rows["replicated"].cost < rows["functions"].cost
+    assert choice.best.architecture == outlook.favourite(needs) == winner

@@ -14,7 +14,7 @@ from polyarch.choosing.applications.description import LONG, YEAR, usual_time
 from polyarch.choosing.applications.model.model import MARGIN
 from polyarch.choosing.applications.model.planner import EFFORT
 from polyarch.choosing.applications.model.scaling import REACTION, day_of
-from polyarch.choosing.applications.model.simplicity import margin_of
+from polyarch.choosing.applications.model.simplicity import margin_of, price_for_shards
 from polyarch.choosing.applications.spelling import mistyped_data
 from polyarch.choosing.applications.targets import is_availability, target_of
 from polyarch.choosing.search import outlook
@@ -101,12 +101,14 @@ def _ceiling(sized: Sized) -> float:
 
 
 def _ranked(rows: list[Found]) -> list[Found]:
-    """The cheapest first, unless another needs no shards, or is within the margin and needs no services."""
+    """The cheapest first, unless its shards or its services save too little."""
     rows = sorted(rows, key=_rank)
     if not (enough := [one for one in rows if not one.sized.limit]):
         return rows
     cheapest = min((one.sized.cheaper or one.sized for one in enough), key=lambda one: one.cost or 0.0)
-    preferred = [row for row in enough if row.layout.shards == 1] or enough
+    whole = [row for row in enough if row.layout.shards == 1]
+    avoids_shards = whole and price_for_shards(whole[0].sized.cost_parts) <= (cheapest.cost or 0.0)
+    preferred = whole if avoids_shards else enough
     ceiling = _ceiling(preferred[0].sized)
     near = [row for row in preferred if (row.sized.cost or 0.0) <= ceiling]
     winner = min(near, key=lambda row: row.layout.style == "services")

@@ -15,7 +15,7 @@ from polyarch.choosing.applications.description import SIZES, Machine
 from polyarch.choosing.applications.layout import Layout, slug
 from polyarch.choosing.applications.model.assessment import Assessment
 from polyarch.choosing.applications.model.planner import EFFORT, Planner
-from polyarch.choosing.applications.model.simplicity import simplest
+from polyarch.choosing.applications.model.simplicity import price_for_shards, simplest
 from polyarch.choosing.applications.quantities import RATE
 from polyarch.choosing.applications.targets import COST, is_availability, target_of
 from polyarch.choosing.search import reasons
@@ -31,13 +31,15 @@ _AtRate = Callable[[float], Sized | None]
 
 
 def _planned(needs: Needs) -> tuple[Planner, Layout] | None:
-    """The cheapest layout without shards; with them only if they alone carry the load or meet the budget."""
+    """The cheapest layout.  It has shards only if they save much, or alone meet the targets and the budget."""
     unsharded = tuple((style, {"shards": 1, **fixed}) for style, fixed in needs.candidates)
     whole = _least_costly(dataclasses.replace(needs, candidates=unsharded))
     if whole is None:
         return _least_costly(needs)
     most = budget(needs) or math.inf
-    return whole if needs.model.cost(whole[1]) < most else _least_costly(needs, most) or whole
+    if needs.model.cost(whole[1]) < most:
+        most = price_for_shards(needs.model.bill(whole[1])._asdict())
+    return _least_costly(needs, most) or whole
 
 
 def _least_costly(needs: Needs, below: float = math.inf) -> tuple[Planner, Layout] | None:

@@ -17,7 +17,7 @@ from polyarch.choosing.applications.model.assessment import Assessment
 from polyarch.choosing.applications.model.availability import Availability
 from polyarch.choosing.applications.model.model import Model
 from polyarch.choosing.applications.model.planner import EFFORT, Planner
-from polyarch.choosing.applications.model.simplicity import budget_of, margin_of, simplest
+from polyarch.choosing.applications.model.simplicity import budget_of, margin_of, price_for_shards, simplest
 from polyarch.choosing.applications.model.survival import EMPTY_CACHE, EMPTY_EDGE
 from polyarch.choosing.applications.targets import COST, is_delivery, kind_of, target_of
 from polyarch.choosing.search import reasons
@@ -90,8 +90,9 @@ class Search:
     def cheapest(self, below: float = math.inf) -> Found | None:
         """The cheapest layout that is fast and available enough, if one costs less than ``below``."""
         while self._may_go_on() and (layout := self.planner.propose(below)):
-            if layout.shards > 1 and self._unsharded:
-                return self._instead_of(layout, self._unsharded)
+            whole = self._unsharded if layout.shards > 1 else None
+            if whole and price_for_shards(whole.sized.cost_parts) <= self.model.cost(layout):
+                return self._instead_of(layout, whole)
             simple = simplest(self.planner, layout, self.needs.most_cores)
             if simple != layout and self._passes(simple):
                 return self._instead_of(layout, self.found(simple))

@@ -282,7 +282,7 @@ def _cheaper(choice: Choice, best: Sized) -> Iterator[str]:
         which = "has smaller machines" if named(other) == named(best) else f"is {named(other)}"
         why = f"The simpler one wins, because its machines cost at most {percent(choice.margin)} more."
         if (shards := other.parameters.get("shards", 1)) > best.parameters.get("shards", 1):
-            why = f"Its {shards:,} shards are more work to run, so they win only if your budget demands it."
+            why = f"Its {shards:,} shards are more work to run, and save too little to be worth that."
         yield f"The cheapest layout {which}, for {price(other)}. {why}"
 
 

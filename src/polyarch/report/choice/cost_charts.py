@@ -73,7 +73,7 @@ def stages(choice: Choice) -> Grid:
         rows.append(
             [rate(first.at), name or "nothing was found", money(first.cost, choice.currency) if name else ""]
         )
-    return Grid("Where the architecture changes", ["from", "the cheapest", "cost a month"], rows, texts=2)
+    return Grid("Where the architecture changes", ["from", "the winner", "cost a month"], rows, texts=2)
 
 
 def cost_by_availability(choice: Choice) -> Picture | None:

@@ -1,4 +1,4 @@
-"""Prefers a simpler layout to one that is only slightly cheaper, and any affordable layout to shards."""
+"""Prefers a simpler layout to one that is only slightly cheaper, and avoids shards that save little."""
 
 from __future__ import annotations
 
@@ -7,11 +7,13 @@ import math
 from collections.abc import Iterator, Mapping
 
 from polyarch.choosing.applications.layout import DATABASE, REPLICA, Layout, Tier
-from polyarch.choosing.applications.model.model import MARGIN
+from polyarch.choosing.applications.model.model import MARGIN, Model
 from polyarch.choosing.applications.model.planner import EFFORT, Planner
 from polyarch.choosing.applications.targets import COST
 
 _COMPUTING = ("machines", "functions", "gateway")
+_SHARDS_SAVE = 1 / 3
+"""The share of the price of computing that further shards must save, since they are much work to run."""
 _FLEET = 8
 """With more machines in a role, larger ones are tried.  Below it, each loss would take away too much."""
 _PARTS = (("caches", 0), ("replicas", 0))
@@ -23,20 +25,30 @@ def margin_of(parts: Mapping[str, float]) -> float:
     return MARGIN * sum(parts.get(name, 0.0) for name in _COMPUTING)
 
 
+def price_for_shards(parts: Mapping[str, float]) -> float:
+    """The price below which a layout with more shards beats this bill."""
+    return sum(parts.values()) - _SHARDS_SAVE * sum(parts.get(name, 0.0) for name in _COMPUTING)
+
+
 def budget_of(planner: Planner) -> float:
     """The target for the cost; infinite if there is none."""
     return min((target.value for target in planner.targets if target.path == COST), default=math.inf)
 
 
 def unsharded(planner: Planner, cheapest: Layout) -> Layout:
-    """The cheapest layout without shards, unless no offered machine suffices or it passes the budget."""
+    """The cheapest layout without shards, unless there is none within the budget, or shards save much."""
     sizes = planner.sizes
     if cheapest.shards == 1 or "shards" in sizes.fixed:
         return cheapest
     whole = Planner(
         planner.model, sizes.style, sizes.fixed | {"shards": 1}, survive=sizes.survival.any_machine
     )
-    return whole.propose(budget_of(planner)) or cheapest
+    layout = whole.propose(budget_of(planner))
+    return layout if layout and _is_worth_its_price(planner.model, layout, cheapest) else cheapest
+
+
+def _is_worth_its_price(model: Model, layout: Layout, with_more_shards: Layout) -> bool:
+    return price_for_shards(model.bill(layout)._asdict()) <= model.cost(with_more_shards)
 
 
 def simplest(planner: Planner, cheapest: Layout, most_cores: float = math.inf) -> Layout:
@@ -69,7 +81,7 @@ def simplest(planner: Planner, cheapest: Layout, most_cores: float = math.inf) -
 
 
 def _with_fewest_shards(planner: Planner, layout: Layout, most_cores: float) -> Layout:
-    """The layout with the fewest shards that larger machines and the budget allow."""
+    """The layout with the fewest shards that larger machines allow at a fair price, and within the budget."""
     model, options = planner.model, [layout]
     now = model.cores(layout, DATABASE)
     for cores in () if "shards" in planner.sizes.fixed else planner.sizes.offered(DATABASE):
@@ -77,7 +89,11 @@ def _with_fewest_shards(planner: Planner, layout: Layout, most_cores: float) -> 
         for shards in range(max(2, least), min(least + 2, layout.shards)):
             other = layout.resized({}, shards, {DATABASE: cores})
             is_affordable = model.cost(other) < budget_of(planner) and model.total_cores(other) <= most_cores
-            if is_affordable and not any(planner.shortfall(other)):
+            if (
+                is_affordable
+                and _is_worth_its_price(model, other, layout)
+                and not any(planner.shortfall(other))
+            ):
                 options.append(other)
     return min(options, key=lambda option: option.shards)
 
