@@ -100,6 +100,7 @@ def test_the_size_of_an_answer_is_that_on_the_wire(is_chunked):
         ({}, {3: Thread(0.0, 0.04)}, 0.0, 0.0, 0.04),
         ({}, {}, 0.0, 0.15, 0.4),  # threads that have ended, on a busy machine
         ({}, {}, 0.6, 0.15, 0.0),  # and on an idle one
+        ({}, {}, 0.0, 0.003, 0.0),  # a thread that has slept, and has ended with its request
     ],
 )
 def test_waiting_for_a_core_is_no_wait_but_cannot_hide_one(theirs, ours, idle, spent, delay):

@@ -15,6 +15,8 @@ import psutil
 _MOST, _TURNS = 5.0, 0.02
 """A request waits at most so many times its processor time, and so many seconds for its first turns in each
 process.  A longer delay is taken for that of a thread beside the request."""
+_SLICE = 0.005
+"""A thread that computes for fewer seconds is hardly ever interrupted."""
 
 
 class Thread(NamedTuple):
@@ -58,10 +60,11 @@ def _threads(pids: Iterable[int]) -> dict[Path, Thread]:
 def delay_between(before: RunQueues, after: RunQueues, core_seconds: float, elapsed: float) -> float:
     """The delay of one request, which may pass through several threads, such as an event loop and a pool.
 
-    Threads that have ended, such as those of a password hash, may have waited whenever no core was idle."""
+    Threads that have ended, such as those of a password hash, may have waited whenever no core was idle.
+    That is only a guess, which for a brief thread would take away part of a real wait."""
     theirs, ours = _added(before.theirs, after.theirs), _added(before.ours, after.ours)
     crowded = max(0.0, elapsed - (after.idle - before.idle))
-    unseen = min(crowded, _MOST * max(0.0, core_seconds - theirs.ran))
+    unseen = min(crowded, _MOST * max(0.0, core_seconds - theirs.ran - _SLICE))
     return ours.queued + min(theirs.queued + unseen, _MOST * core_seconds + _TURNS)
 
 
