@@ -154,6 +154,10 @@ def test_an_option_replaces_only_the_target_for_its_figure():
         (["rate: 1", GET, "services: {}"], "4: unknown key 'services'"),
         (["rate: 1", GET, "users: {mars: 1}"], "4: unknown region 'mars'"),
         (["rate: 1", GET, "data: {seats: {keys: 5}}"], "4: no step reads or writes 'seats'"),
+        (
+            ["rate: 1", "requests: {get: {steps: [read seat 1ms]}}", "data: {seats: {keys: 5}}"],
+            r"3: a step uses 'seat', but data describes 'seats' \(.*app.yaml:4\)",
+        ),
         (["rate: 1", GET, "expect: [put.p99<1s]"], "4: expect: .* the kinds of operation are get"),
         (["rate: 1", GET, "expect: [availability>99.9]"], "4: expect .* up to 100%"),
         (["#" * 1_000_001], " too large: the limit for an application is 1 MB"),

@@ -95,7 +95,7 @@ def read(path: Path) -> Application:
     defaults: dict[str, str] = {}
     requests, users = _requests(top, defaults), _users(top, defaults)
     rate = _value(top, "rate", RATE)
-    data, responses = _data(top.map("data"), requests, defaults)
+    data, responses = _data(top, requests, defaults)
     application = Application(
         name=str(name),
         rate=rate,
@@ -512,17 +512,22 @@ def _regions(top: Map, users: Mapping[str, float], defaults: dict[str, str]) -> 
 
 
 def _data(
-    given: Map, requests: Sequence[RequestKind], defaults: dict[str, str]
+    top: Map, requests: Sequence[RequestKind], defaults: dict[str, str]
 ) -> tuple[dict[str, Data], dict[str, Data]]:
     """The data, and the responses that an edge server can keep: one for each key of the largest data that a
     request reads, unless an entry has the request's name."""
-    used = dict.fromkeys(s.subject for k in requests for s in k.all_steps if s.action in ("read", "write"))
+    given = top.map("data")
+    used = {s.subject: k.name for k in requests for s in k.all_steps if s.action in ("read", "write")}
     cacheable = {kind.name: kind for kind in requests if kind.suits_edge}
     for name in given:
         if name not in used and (name not in cacheable or given.map(name).keys() & {"size", "store"}):
-            near = difflib.get_close_matches(name[:60].lower(), used, 1)
-            hint = f"; did you mean {near[0]!r}?" if near else ""
-            raise ValueError(f"{given.at(name)}: no step reads or writes {quoted(name)}{hint}")
+            undescribed = [other for other in used if other not in given]
+            for near in difflib.get_close_matches(name[:60].lower(), undescribed, 1):
+                raise ValueError(
+                    f"{top.map('requests').map(used[near]).at('steps')}: a step uses {near!r}, but data "
+                    f"describes {quoted(name)} ({given.at(name)}); is one of them mistyped?"
+                )
+            raise ValueError(f"{given.at(name)}: no step reads or writes {quoted(name)}")
     data, responses = {name: _section(given, name, Data(), defaults, "data ") for name in used}, {}
     for name, kind in cacheable.items():
         sources = [data[step.subject] for step in kind.all_steps if step.action == "read"]
