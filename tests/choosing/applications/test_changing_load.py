@@ -7,6 +7,7 @@ from types import SimpleNamespace
 import pytest
 import yaml
 from msgspec.structs import replace
+from test_short_answer import choice_of
 
 import polyarch as pa
 from polyarch.choosing.applications.description import YEAR
@@ -18,10 +19,10 @@ from polyarch.choosing.applications.model.scaling import INTERVAL, Fleet, day_of
 from polyarch.choosing.applications.reader import read
 from polyarch.choosing.search.days import Scaled
 from polyarch.choosing.search.growth import grown
-from polyarch.experiment.results.choice import Spike
+from polyarch.experiment.results.choice import Future, Outlook, Shortage, Spike
 from polyarch.experiment.settings.options import Conditions
 from polyarch.report.choice.advice import essentials
-from polyarch.report.choice.changing_load import scaling
+from polyarch.report.choice.changing_load import headroom, scaling, scaling_details
 
 SERVER = Tier("server")
 COMPILER = (
@@ -212,3 +213,33 @@ def test_many_small_servers_are_compared_with_a_few_large_ones(described):
     assert min(sizes) == 2
     assert max(sizes) >= 8
     assert any(sentence.startswith("Instead of") for sentence in choice.answer)
+
+
+LUNCH = "rate: 2400", "average: 400", "peak: 45min", "zones: 3", "machine: {cores: 4}"
+
+
+@pytest.mark.parametrize(
+    ("ramp", "reason"),
+    [
+        ("3min", "the peak comes in 3.0 min"),
+        ("10min", "would save little: it must keep room for the loss of a zone"),
+    ],
+)
+def test_servers_without_an_autoscaler_get_the_true_reason(described, ramp, reason):
+    choice = choice_of(described(*LUNCH, f"ramp: {ramp}", "requests: {get: {steps: [web 5ms]}}"))
+    (said,) = scaling(choice, choice.best)
+    assert reason in said
+
+
+def test_a_computed_day_and_a_low_target_get_their_reasons(described):
+    choice = choice_of(described(*LUNCH, "ramp: 10min", "requests: {get: {steps: [web 10ms]}}"))
+    assert "only computed, because simulating a day" in next(scaling(choice, choice.best))
+    assert "the load that arrives in the 4.0 min" in next(scaling_details(choice, choice.best))
+
+
+@pytest.mark.parametrize(("changes", "until"), [(2, None), (35, 35), (None, 60)])
+def test_the_answer_says_what_to_do_between_running_out_and_rebuilding(described, changes, until):
+    choice, shortage = choice_of(described(*WEB)), Shortage(role="server", resource="cores")
+    future = Future(horizon=60, runs_out=2, shortage=shortage, changes=changes, successor=choice.best)
+    (said,) = headroom(replace(choice, outlook=Outlook(times=(), future=future)), choice.best)
+    assert f"machines last until month {until}." in said if until else "machines last" not in said

@@ -10,6 +10,7 @@ from polyarch.choosing.search import outlook
 from polyarch.choosing.search.choice import estimate
 from polyarch.choosing.search.search import Needs
 from polyarch.experiment.settings.options import Conditions
+from polyarch.report.choice.applications import application_document
 from polyarch.report.choice.rollout import order_sentence
 from polyarch.report.choice.summary import summary
 
@@ -138,3 +139,21 @@ def test_avoiding_shards_is_worth_only_so_much(described, gateway, winner):
     assert rows["replicated"].parameters["shards"] > rows["functions"].parameters["shards"] == 1
     assert rows["replicated"].cost < rows["functions"].cost
     assert choice.best.architecture == outlook.favourite(needs) == winner
+
+
+@pytest.mark.parametrize(
+    ("lines", "lacking"),
+    [((), "peak, average and "), (("average: 1",), "peak and "), (("average: 1", "peak: 1h"), "")],
+)
+def test_the_hint_at_a_queue_asks_only_for_what_is_missing(described, lines, lacking):
+    choice = choice_of(described("rate: 10", "requests: {put: {steps: [web 1ms, later mail 1ms]}}", *lines))
+    assert f"if you give {lacking}a long enough deadline" in " ".join(choice.answer)
+
+
+def test_whatever_is_not_enough_gets_one_reason(described):
+    requests = "requests: {get: {steps: [web 30ms constant, wait 100ms constant]}}"
+    path = described("rate: 100", requests, "machine: {cores: 2}", "expect: [p99<250ms]")
+    choice = pa.choose(path, "one_server,replicated", workers=1, duration=5)
+    assert "not even replicated: it misses p99<250ms" in " ".join(choice.answer)
+    (ranking,) = (grid for grid in application_document(choice).brief if "cheapest size" in grid.title)
+    assert ranking.rows[-1][-1] == "not enough"

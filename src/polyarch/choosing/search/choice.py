@@ -157,6 +157,7 @@ def _record(needs: Needs, rows: list[Found]) -> Choice:
         remarks=tuple(mistyped_data(application)),
         slow_answers={kind.name: seconds for kind in kinds if (seconds := usual_time(kind.steps)) >= LONG},
         long_jobs={kind.name: seconds for kind in kinds if (seconds := usual_time(kind.later)) >= LONG},
+        peak_s=application.peak,
         ramp_s=day_of(application, application.load_factor).ramp if may_scale else None,
         boot_s=application.machine.boot + REACTION if may_scale else None,
         user_shares={users: round(share, 4) for users, share in application.users.items() if users},

@@ -21,7 +21,7 @@ from polyarch.choosing.applications.targets import COST, is_availability, target
 from polyarch.choosing.search import reasons
 from polyarch.choosing.search.figures import sized_of
 from polyarch.choosing.search.growth import future_of, is_alike, shortage_of
-from polyarch.choosing.search.search import Found, Needs
+from polyarch.choosing.search.search import Found, Needs, Search
 from polyarch.experiment.results.choice import ONE_REGION, ONE_ZONE, Alternative, PricePoint, Sized
 
 ROOM, _TIGHT = 1.5, 1.2
@@ -70,6 +70,17 @@ def _alternative(needs: Needs, best: Sized | None, rate: float, times: float = 1
     return Alternative(rate_per_s=rate, times=times, best=best)
 
 
+def _explained(other: Alternative, needs: Needs, winner: Found) -> Alternative:
+    """If nothing was found for this question, with the limit of the winner's architecture."""
+    if other.best or other.over_budget:
+        return other
+    style = winner.layout.style
+    search = Search(
+        dataclasses.replace(needs, at_once=True), style, dict(needs.candidates)[style], EFFORT // 8
+    )
+    return replace(other, limit=search.result().sized.limit)
+
+
 def _with(needs: Needs, **fields: Any) -> Needs:
     return needs.about(replace(needs.model.application, **fields))
 
@@ -89,9 +100,10 @@ def budget(needs: Needs) -> float | None:
 def with_times(needs: Needs, winner: Found) -> tuple[Alternative, ...]:
     """The winners if every step takes half as long, and twice as long."""
     application = needs.model.application
+    questions = {times: needs.about(application.slowed(times)) for times in (0.5, 2.0)}
     return tuple(
-        _alternative(needs, _cheapest(needs.about(application.slowed(times))), application.rate, times)
-        for times in (0.5, 2.0)
+        _explained(_alternative(needs, _cheapest(then), application.rate, times), then, winner)
+        for times, then in questions.items()
     )
 
 
@@ -129,7 +141,8 @@ def next_change(needs: Needs, winner: Found, cheapest: _AtRate) -> Alternative |
     for low, high in itertools.pairwise([rate, *charted]):
         if high <= RATE.most and not stays(high):
             _, first = _bisect(low, high, stays, 1.05)
-            return _alternative(needs, cheapest(first), float(f"{first:.2g}"))
+            change = _alternative(needs, cheapest(first), float(f"{first:.2g}"))
+            return _explained(change, _with(needs, rate=first), winner)
     return None
 
 

@@ -264,6 +264,8 @@ class Alternative(Record, frozen=True, kw_only=True, omit_defaults=True):
     """Whether a search ended early."""
     over_budget: float | None = None
     """The cost of the cheapest layout, if that is the only target that it misses."""
+    limit: str = ""
+    """If no layout was found for a description: why the winner's architecture is not enough."""
 
 
 class PricePoint(Record, frozen=True, kw_only=True, omit_defaults=True):
@@ -413,6 +415,8 @@ class Choice(ResultRecord, frozen=True, kw_only=True):
     """The requests whose later steps take as long."""
     unmeasured: tuple[str, ...] = ()
     """What the time limit has left out."""
+    peak_s: float | None = None
+    """How long the peak lasts, if the description says so."""
     ramp_s: float | None = None
     """The time in which the load rises to its peak, if servers may follow it."""
     boot_s: float | None = None

@@ -67,7 +67,7 @@ def application_answer(choice: Choice, *, alternatives: bool = True) -> tuple[st
         f"It handles {load}{', if only lost machines count as downtime' if exceeds_site(choice) else ''}.",
         *_required(choice, best),
         *_cheaper(choice, best),
-        *scaling_details(best),
+        *scaling_details(choice, best),
         *other_sizes(choice, best),
         *(_survivor(choice, best) if alternatives else ()),
         *(f"{_capitalised(risk)}." for risk in risks[:-1]),
@@ -77,7 +77,7 @@ def application_answer(choice: Choice, *, alternatives: bool = True) -> tuple[st
         *database_advice(best),
         *_capacities(best),
         *_pushes(choice, best),
-        *_later(best),
+        *_later(choice, best),
         *_managed(choice, best),
         *_write_fees(choice, best),
         *_needs(choice, best),
@@ -317,7 +317,7 @@ def _pushes(choice: Choice, best: Sized) -> Iterator[str]:
         yield "No bytes are counted for messages to open connections; add a step such as push 1kB to 200."
 
 
-def _later(best: Sized) -> Iterator[str]:
+def _later(choice: Choice, best: Sized) -> Iterator[str]:
     if best.crossing:
         yield (
             f"Each region answers {several(best.crossing)} by itself, and sends the later queries to the "
@@ -341,9 +341,11 @@ def _later(best: Sized) -> Iterator[str]:
         yield "The queue has one machine. If it is lost, later steps may miss their deadline."
     if kinds := best.endless_peak:
         which = several(kinds) if len(kinds) <= 4 else f"{len(kinds)} requests"
+        is_given = {"peak": choice.peak_s is not None, "average": "average" not in choice.defaults}
+        lacking = [*(key for key in is_given if not is_given[key]), "a long enough deadline"]
         yield (
             f"The later steps of {which} are sized for an endless peak. A queue can save machines if you "
-            f"give peak, average and a long enough deadline, such as {kinds[0]}.done<2h."
+            f"give {several(lacking)}, such as {kinds[0]}.done<2h."
         )
 
 
@@ -466,11 +468,15 @@ def _outlook(outlook: Outlook, best: Sized) -> Iterator[str]:
         )
         if change.over_budget:
             then = "the cost passes your budget"
-        yield f"At about {rate(change.rate_per_s)}, {then}."
+        yield f"At about {rate(change.rate_per_s)}, {then}{_limit(change, best)}."
     yield " ".join(
-        f"At {'half' if one.times < 1 else 'twice'} the stated times, {_instead(one, best)}."
+        f"At {'half' if one.times < 1 else 'twice'} the stated times, {_instead(one, best)}{_limit(one, best)}."
         for one in outlook.times
     )
+
+
+def _limit(other: Alternative, best: Sized) -> str:
+    return f", not even {best.architecture}: {other.limit}" if other.limit else ""
 
 
 def _instead(other: Alternative, best: Sized) -> str:

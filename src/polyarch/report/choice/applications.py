@@ -32,7 +32,11 @@ def application_document(choice: Choice) -> Document:
     if best and survivor and survivor.roles != best.roles:
         labelled.insert(1, (f"{survivor.architecture}\nwith spares", survivor))
     answer, lead = choice.answer or application_answer(choice), 3 if best else 2
-    method = ", without a simulation" if all(one.duration_s is None for one in rows) else ", then simulated"
+    method = (
+        ", without a simulation"
+        if all(one.duration_s is None for one in rows)
+        else ", and the peak is simulated"
+    )
     grids = [
         _ranking(choice, labelled),
         Grid(
@@ -135,13 +139,14 @@ def _ranking(choice: Choice, labelled: list[tuple[str, Sized]]) -> Grid:
         usual = one.latency_ms.p99 if one.latency_ms else None
         latency = next((judged.measured for judged in one.targets if judged.target == target), usual)
         role = max(one.utilisation, key=lambda role: max(one.utilisation[role].values()), default="")
+        busiest = f"{role_in_words(role).replace('-service', '')}:\n{scarcest(one, role)}" if role else ""
         rows.append([
             Cell(label, "good" if one is choice.best else "quiet" if one.limit else ""),
             number(one.machines),
             money(one.cost),
             "" if latency is None else number(latency),
             "" if one.downtime_s_per_year is None else duration(one.downtime_s_per_year),
-            f"{role_in_words(role).replace('-service', '')}:\n{scarcest(one, role)}" if role else "",
+            "not enough" if one.limit else busiest,
         ])  # fmt: skip
     note = _LEFT_OUT
     if any(0 < one.simulated_part < 1 for _, one in labelled):

@@ -20,7 +20,12 @@ def scaling(choice: Choice, best: Sized) -> Iterator[str]:
         yield from _fixed_servers(choice, best)
         return
     said = f"The servers follow the load if it takes {duration(choice.ramp_s or 0.0)} or more to peak (ramp)"
-    yield f"{said}, as a simulated day confirms." if best.day else f"{said}. No day was simulated."
+    if best.day:
+        yield f"{said}, as a simulated day confirms."
+    elif best.architecture == "services":
+        yield f"{said}. That is only computed, because the simulator cannot scale separate services."
+    else:
+        yield f"{said}. That is only computed, because simulating a day would take too long."
     if (spike := best.spike) and spike.harmed:
         until = "until they catch up"
         if not spike.simulated:
@@ -42,19 +47,29 @@ def _fixed_servers(choice: Choice, best: Sized) -> Iterator[str]:
     why = "an autoscaler would save little"
     if any(role.connections for role in servers):
         why = "they hold open connections"
-    elif choice.ramp_s < 10 * choice.boot_s:
+    elif choice.ramp_s <= choice.boot_s:
         why = f"the peak comes in {duration(choice.ramp_s)}, and a new one takes {duration(choice.boot_s)}"
+    elif choice.ramp_s < 10 * choice.boot_s:
+        why += f": it must keep {_reserve(choice)}"
     yield f"The servers of the peak are paid for all month, because {why}."
 
 
-def scaling_details(best: Sized) -> Iterator[str]:
+def _reserve(choice: Choice) -> str:
+    """What an autoscaler keeps idle servers for."""
+    return (
+        f"room for the loss of a {'zone' if choice.zones > 1 else 'server'}, and for the load that arrives "
+        f"in the {duration(choice.boot_s or 0.0)} until a new server runs"
+    )
+
+
+def scaling_details(choice: Choice, best: Sized) -> Iterator[str]:
     """The settings of the autoscalers, and what was simulated."""
     for name, role in best.roles.items():
         if scaler := role.autoscaler:
             yield (
                 f"Scale the {role_in_words(name)} from {scaler.least:,} to {role.machines:,} machines, with "
-                f"a target of {scaler.cpu_percent} % of their cores. You pay for {scaler.mean:.1f} on "
-                "average."
+                f"a target of {scaler.cpu_percent} % of their cores. That leaves {_reserve(choice)}. You pay "
+                f"for {scaler.mean:.1f} on average."
             )
     if day := best.day:
         faster = f", shortened {day.speedup:,.0f} times," if day.speedup >= 1.5 else ""
@@ -118,14 +133,14 @@ def _future(future: Future, best: Sized) -> Iterator[str]:
     when = "within a month" if future.runs_out == 1 else f"after {_months(future.runs_out)}"
     said = f"At the stated growth, it runs out {when}; the limit is {_in_words(future.shortage)}."
     after = future.successor
+    if future.changes != future.runs_out:
+        said += f" More or larger machines last until month {future.changes or future.horizon}."
     if after is None:
-        yield f"{said} After {_months(future.changes or future.horizon)}, nothing meets the targets."
+        yield f"{said} Then nothing meets the targets."
     elif future.changes:
-        then = "Then" if future.changes == future.runs_out else f"After {_months(future.changes)},"
-        yield f"{said} {then} it takes {named(after)}, for {price(after)}."
+        yield f"{said} Then it takes {named(after)}, for {price(after)}."
     else:
-        cost = money(after.cost, best.currency)
-        yield f"{said} Larger sizes last for {_months(future.horizon)}, and then cost {cost} a month."
+        yield f"{said} By then they cost {money(after.cost, best.currency)} a month."
 
 
 def _months(months: int) -> str:
