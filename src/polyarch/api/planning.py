@@ -24,6 +24,8 @@ from polyarch.api.production import for_production
 from polyarch.api.showing import Browse, Showing, until_enter
 from polyarch.api.writes import WriteTests
 from polyarch.choosing.applications.drafts import draft
+from polyarch.choosing.applications.reader import MACHINE_KEYS, overridden, read
+from polyarch.choosing.search.outlook import most_on_one_server
 from polyarch.choosing.studies.plans import contestants
 from polyarch.core.redaction import redacted
 from polyarch.core.suggestions import remembering_options, shell_line, suggested
@@ -31,7 +33,7 @@ from polyarch.diagnosis.capacity.connections import connection_limit
 from polyarch.diagnosis.capacity.costs import Measurement, mix_of, observed
 from polyarch.diagnosis.capacity.measuring import measure, to_be_measured
 from polyarch.diagnosis.capacity.steadiness import UNSTEADY
-from polyarch.diagnosis.capacity.traffic_mix import USUAL, groups_of, usual_mix
+from polyarch.diagnosis.capacity.traffic_mix import LOGINS, USUAL, groups_of, usual_mix
 from polyarch.diagnosis.checks.architectures.examination import ALL, MoveExamination, shown_copy
 from polyarch.diagnosis.checks.architectures.findings import some
 from polyarch.diagnosis.checks.architectures.move import all_moves
@@ -58,7 +60,7 @@ from polyarch.own_systems.requests.job import Requests
 from polyarch.own_systems.requests.secrets import private_folder
 from polyarch.own_systems.system import OwnSystem
 from polyarch.report.choice.demands import demands_of
-from polyarch.report.choice.obstacles import Effort, with_obstacles
+from polyarch.report.choice.obstacles import Today, with_obstacles
 from polyarch.report.figures import counted, percent, several
 from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.processors import BUSY
@@ -197,7 +199,7 @@ def plan(
                 clock.allow(_LEARNING)
                 is_learned = copy.learn()
                 measured = _measured(copy, clock, can_repeat=is_learned or clock.is_over)
-                file, doubts, effort = _describe(copy, measured, rate, logged, assumes=not use.mix)
+                file, doubts, today = _describe(copy, measured, rate, logged, assumes=not use.mix)
                 styles, fixed = _without_a_rewrite(file, architectures)
                 choice = chooser(file, styles, {**fixed, **others}, clock.deadline(_SEARCHING))
                 wanted = demands_of(choice.best) if choice.best else {}
@@ -220,13 +222,18 @@ def plan(
                 remarks.append(f"The journey is incomplete: {explored.advice}.")
             if untried:
                 remarks.insert(0, f"The loss of a machine was only simulated, because {untried}.")
+            if choice.best and any(row.works == "no" for row in found.moves):
+                machine = {name: value for name, value in others.items() if name in MACHINE_KEYS}
+                cores = max((role.cores for role in choice.best.roles.values()), default=1)
+                most = most_on_one_server(overridden(read(file), None, choice.targets, machine), cores)
+                today = today._replace(cores=cores, per_s=most)
             if not (choice.best and is_compose_file(target)):
-                return with_obstacles(choice, found, remarks, effort, unmeasured)
+                return with_obstacles(choice, found, remarks, today, unmeasured)
             saved = _unused(file.parent, "plan", ".json")
             export = shell_line("export", target, options={"from": saved})
             remarks.append(f"To get it as a Compose file: {export}")
             choice = replace(choice, commands=(*choice.commands[:1], export))
-            choice = with_obstacles(choice, found, remarks, effort, unmeasured)
+            choice = with_obstacles(choice, found, remarks, today, unmeasured)
             choice.save(saved)
             return choice
 
@@ -278,8 +285,8 @@ def _measured(copy: MoveExamination, clock: _Clock, *, can_repeat: bool) -> Meas
 
 def _describe(
     copy: MoveExamination, measured: Measurement, rate: float, logged: Counter[str], *, assumes: bool
-) -> tuple[Path, list[str], Effort]:
-    """The new file, the doubts for the answer, and the cost of an average request."""
+) -> tuple[Path, list[str], Today]:
+    """The new file, the doubts for the answer, and the programs that use only one core."""
     mix = (
         mix_of(logged, measured.costs) if logged else Counter({n: measured.counts[n] for n in measured.costs})
     )
@@ -325,7 +332,7 @@ def _describe(
         max_connections=connection_limit(copy),
     )
     write_file(file, text, outputs.NEW)
-    return file, doubts, Effort(sum(seconds.values()), alone)
+    return file, doubts, Today(alone)
 
 
 def _doubts(measured: Measurement, mix: Counter[str], logged: Counter[str], busy: float) -> Iterator[str]:
@@ -372,6 +379,8 @@ def _about_the_mix(measured: Measurement, mix: Counter[str], rate: float) -> Ite
     if len(mix) == 1:
         return
     assumed = several(f"{percent(shares[group] / mix.total())} {group}" for group in USUAL if shares[group])
+    if not shares[LOGINS]:
+        assumed = assumed.replace("other ", "")
     costliest = max(mix, key=lambda kind: sum(map(measured.costs[kind].mean, measured.memory_mb)))
     shown = Counter({kind: measured.counts[kind] for kind in mix})
     others = [f"{cores(shown)} with the mix of your journey"] if len(shares) > 1 else []

@@ -152,8 +152,16 @@ def test_the_hint_at_a_queue_asks_only_for_what_is_missing(described, lines, lac
 
 def test_whatever_is_not_enough_gets_one_reason(described):
     requests = "requests: {get: {steps: [web 30ms constant, wait 100ms constant]}}"
-    path = described("rate: 100", requests, "machine: {cores: 2}", "expect: [p99<250ms]")
+    path = described("rate: 100", requests, "machine: {cores: 2}", "expect: [mean<250ms]")
     choice = pa.choose(path, "one_server,replicated", workers=1, duration=5)
-    assert "not even replicated: it misses p99<250ms" in " ".join(choice.answer)
+    assert "not even replicated: it misses mean<250ms" in " ".join(choice.answer)
     (ranking,) = (grid for grid in application_document(choice).brief if "cheapest size" in grid.title)
     assert ranking.rows[-1][-1] == "not enough"
+
+
+@pytest.mark.parametrize(("target", "most"), [("mean<1s", 89), ("mean<41ms", 71), ("mean<5ms", 0)])
+def test_one_server_is_promised_only_the_rate_at_which_it_is_fast_enough(described, target, most):
+    """One core is 90 % busy at 90 requests/s.  At 71, a request takes 11 ms and queues for 24.5 ms, to
+    which the planner adds a fifth for chance."""
+    application = read(described("rate: 500", *ONE_CORE, f"expect: [{target}, availability>99.999%]"))
+    assert outlook.most_on_one_server(application, 1) == pytest.approx(most, abs=1)

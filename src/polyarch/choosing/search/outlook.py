@@ -11,13 +11,14 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from polyarch.choosing.applications.description import SIZES, Machine
+from polyarch.choosing.applications.description import SIZES, Application, Machine
 from polyarch.choosing.applications.layout import Layout, slug
 from polyarch.choosing.applications.model.assessment import Assessment
+from polyarch.choosing.applications.model.model import Model
 from polyarch.choosing.applications.model.planner import EFFORT, Planner
 from polyarch.choosing.applications.model.simplicity import price_for_shards, simplest
 from polyarch.choosing.applications.quantities import RATE
-from polyarch.choosing.applications.targets import COST, is_availability, target_of
+from polyarch.choosing.applications.targets import COST, is_availability, is_latency, target_of
 from polyarch.choosing.search import reasons
 from polyarch.choosing.search.figures import sized_of
 from polyarch.choosing.search.growth import future_of, is_alike, shortage_of
@@ -31,7 +32,7 @@ _AtRate = Callable[[float], Sized | None]
 
 
 def _planned(needs: Needs) -> tuple[Planner, Layout] | None:
-    """The cheapest layout.  It has shards only if they save much, or alone meet the targets and the budget."""
+    """The cheapest layout.  It has shards only if they save much, or if the load or budget needs them."""
     unsharded = tuple((style, {"shards": 1, **fixed}) for style, fixed in needs.candidates)
     whole = _least_costly(dataclasses.replace(needs, candidates=unsharded))
     if whole is None:
@@ -121,6 +122,19 @@ def headroom(needs: Needs, winner: Found) -> dict[str, Any]:
     if low < _TIGHT * rate and (more := float(f"{ROOM * rate:.2g}")) <= RATE.most:
         return found | {"with_room": _alternative(needs, _cheapest(_with(needs, rate=more)), more)}
     return found
+
+
+def most_on_one_server(application: Application, cores: int) -> float:
+    """The highest rate at which one such server meets the targets for latency; 0 if there is none."""
+    expect = tuple(text for text in application.expect if is_latency(target_of(text, application)))
+    machine = application.machine.with_sizes(cores)
+    model = Model(replace(application, expect=expect, machine=machine, zones=1))
+
+    def is_enough(rate: float) -> bool:
+        return Planner(model.changed(rate=rate), "one_server", {}, effort=EFFORT // 8).propose() is not None
+
+    least = min(1.0, application.rate / 100)
+    return _rounded_down(_boundary(least, is_enough, 1.01)[0]) if is_enough(least) else 0.0
 
 
 def growth(needs: Needs, winner: Found) -> dict[str, Any]:

@@ -11,7 +11,7 @@ from polyarch.diagnosis.oracle.hints import PASSWORD
 
 USUAL = {"reads": 90, "other writes": 9, "logins and sign-ups": 1}
 """Assumed percentages.  The shares of the groups that a journey lacks go to the others, in proportion."""
-_READS, _WRITES, _LOGINS = USUAL
+_READS, _WRITES, LOGINS = USUAL
 _SCALE = 1000
 
 
@@ -19,7 +19,7 @@ def group_of(step: Shown) -> str:
     """The key of ``USUAL`` for a request."""
     names = (re.sub(r"_?\d$", "", slot.name) for slot in step.slots if slot.part in ("field", "query"))
     if any(PASSWORD.fullmatch(name) for name in names):
-        return _LOGINS
+        return LOGINS
     return _READS if step.is_read else _WRITES
 
 

@@ -470,7 +470,7 @@ def _outlook(outlook: Outlook, best: Sized) -> Iterator[str]:
             then = "the cost passes your budget"
         yield f"At about {rate(change.rate_per_s)}, {then}{_limit(change, best)}."
     yield " ".join(
-        f"At {'half' if one.times < 1 else 'twice'} the stated times, {_instead(one, best)}{_limit(one, best)}."
+        f"At {'half' if one.times < 1 else 'twice'} the stated times, {_instead(one, best)}."
         for one in outlook.times
     )
 
@@ -483,7 +483,7 @@ def _instead(other: Alternative, best: Sized) -> str:
     if other.over_budget:
         return f"the cheapest costs {money(other.over_budget, best.currency)}, which is over your budget"
     if other.best is None:
-        return "nothing was found that meets all targets"
+        return f"nothing was found that meets all targets{_limit(other, best)}"
     if named(other.best) == named(best):
         return f"{best.architecture} still wins, for {money(other.best.cost, best.currency)}"
     return f"{named(other.best)} wins, for {money(other.best.cost, best.currency)}"

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
@@ -21,26 +20,26 @@ _QUEUEING = 0.5
 """From this share of a core on, requests wait noticeably for a single process."""
 
 
-class Effort(NamedTuple):
-    """The core seconds of an average request."""
+class Today(NamedTuple):
+    """What the application can handle without any change."""
 
-    total: float
-    on_one_core: Mapping[str, float] = {}
-    """The seconds for which it occupies each program that reads on only one core."""
+    on_one_core: Mapping[str, float]
+    """The seconds for which an average request occupies each program that reads on only one core."""
+    cores: int = 1
+    per_s: float = 0.0
+    """The highest rate at which one server with these cores meets the targets for latency."""
 
 
 def with_obstacles(
-    choice: Choice, found: Diagnosis, remarks: Sequence[str], effort: Effort, unmeasured: Sequence[str] = ()
+    choice: Choice, found: Diagnosis, remarks: Sequence[str], today: Today, unmeasured: Sequence[str] = ()
 ) -> Choice:
     """The choice, with the verdict in its answer.  ``unmeasured``: what the time limit has left out."""
     errors = [finding for finding in found.findings or () if finding.severity == "error"]
     obstacles = [row.because for row in found.moves if row.works == "no"]
-    details = [f"{f.title} ({f.request or f.part}). {f.advice} See: {f.repeat}" for f in errors]
+    details = [f"{f.title}; this affects {f.request or f.part}. {f.advice} See: {f.repeat}" for f in errors]
     for path in dict.fromkeys(path for row in found.moves for path in row.shared):
         details.append(f"All servers must share the volume {path}, which the price leaves out.")
     details += (f"{f.title} ({f.request}). {f.advice}" for f in found.findings or () if f.cause == BANNER)
-    if any(finding.cause == SHARED_SQLITE for finding in errors):
-        details.append("The price lacks a database server. Move the data to one, and choose again.")
     details += _failover(found)
     unjudged = [f"{name}: {reason}" for name, reason in found.unjudged.items()]
     if unjudged and not obstacles and not unmeasured:
@@ -53,14 +52,16 @@ def with_obstacles(
         obstacles=tuple(map(redacted, obstacles)),
         undecided=tuple(dict.fromkeys(map(redacted, (*found.undecided, *untried, *unjudged)))),
         unmeasured=tuple(dict.fromkeys(map(redacted, (*unmeasured, *choice.unmeasured)))),
-        one_process_per_s={name: round(1 / s, 1) for name, s in effort.on_one_core.items() if s},
+        one_process_per_s={name: round(1 / s, 1) for name, s in today.on_one_core.items() if s},
     )
     said = (*details, *_processes(choice), *remarks, *choice.remarks)
     choice = replace(choice, remarks=tuple(map(redacted, said)))
     winner, price, *rest = application_answer(choice)
     if not choice.best:
         return replace(choice, answer=(winner, price, *rest))
-    return replace(choice, answer=(winner, f"{price} {_verdict(choice, effort.total)}".strip(), *rest))
+    if any(finding.cause == SHARED_SQLITE for finding in errors):
+        price += " That lacks a database server, so choose again once the data has moved to one."
+    return replace(choice, answer=(winner, f"{price} {_verdict(choice, today)}".strip(), *rest))
 
 
 def _failover(found: Diagnosis) -> Iterator[str]:
@@ -83,16 +84,12 @@ def _rough(per_s: float) -> str:
     return f"{float(f'{per_s:.2g}'):,g} requests/s"
 
 
-def _verdict(choice: Choice, core_seconds: float) -> str:
-    if choice.best and choice.obstacles:
-        cores = max(role.cores for role in choice.best.roles.values())
-        today = "As it is, it can run on one server"
-        most = cores / core_seconds if core_seconds else math.inf
-        if (single := min(choice.one_process_per_s.values(), default=math.inf)) < most:
-            today += f", for about {_rough(single)} in one process"
-        elif core_seconds:
-            today += f" with {counted(cores, 'core')}, for up to {_rough(most)}"
-        return f"First this must change: {'; '.join(choice.obstacles)}. {today}."
+def _verdict(choice: Choice, today: Today) -> str:
+    if choice.obstacles:
+        said = f"First this must change: {'; '.join(choice.obstacles)}. As it is, it can run on one server"
+        if today.per_s:
+            said += f" with {counted(today.cores, 'core')}, which is fast enough for {_rough(today.per_s)}"
+        return f"{said}."
     if choice.undecided:
         return f"It is unknown whether your application works there ({choice.undecided[0]})."
     plain = [name for name, works in choice.checked.items() if works == "yes"]
