@@ -108,6 +108,12 @@ def test_waiting_for_a_core_is_no_wait_but_cannot_hide_one(theirs, ours, idle, s
     assert delay_between(before, RunQueues(theirs, ours, idle), spent, 0.4) == pytest.approx(delay)
 
 
+def test_the_wait_while_the_counters_are_read_is_no_delay_of_the_request():
+    before = RunQueues({}, {1: Thread(1.0, 1.0)}, 0.0, reading=0.006)
+    after = RunQueues({}, {1: Thread(1.0, 1.008)}, 0.0, reading=0.1)
+    assert delay_between(before, after, 0.0, 0.05) == pytest.approx(0.002)
+
+
 def test_a_process_that_has_ended_has_no_threads():
     assert os.getpid() in our_processes([2**30])
     assert run_queues([2**30], []).theirs == {}

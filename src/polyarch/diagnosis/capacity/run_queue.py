@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import threading
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import NamedTuple
@@ -35,6 +36,8 @@ class RunQueues(NamedTuple):
     """The threads of Polyarch's client and relays."""
     idle: float
     """The idle seconds of all cores together."""
+    reading: float = 0.0
+    """The seconds for which the caller has waited for a core while it read these counters."""
 
 
 def our_processes(theirs: Iterable[int]) -> set[int]:
@@ -44,16 +47,22 @@ def our_processes(theirs: Iterable[int]) -> set[int]:
 
 def run_queues(theirs: Iterable[int], ours: Iterable[int]) -> RunQueues:
     """The counters of these processes."""
-    return RunQueues(_threads(theirs), _threads(ours), psutil.cpu_times().idle)
+    caller = [Path(f"/proc/{os.getpid()}/task/{threading.get_native_id()}/schedstat")]
+    first = _read(caller)
+    counters = _threads(theirs), _threads(ours) | first, psutil.cpu_times().idle
+    return RunQueues(*counters, reading=_added(first, _read(caller)).queued)
 
 
 def _threads(pids: Iterable[int]) -> dict[Path, Thread]:
+    return _read(file for pid in pids for file in Path(f"/proc/{pid}/task").glob("*/schedstat"))
+
+
+def _read(files: Iterable[Path]) -> dict[Path, Thread]:
     found = {}
-    for pid in pids:
-        for file in Path(f"/proc/{pid}/task").glob("*/schedstat"):
-            with contextlib.suppress(OSError):  # it has ended
-                ran, queued, _ = file.read_text().split()
-                found[file] = Thread(int(ran) / 1e9, int(queued) / 1e9)
+    for file in files:
+        with contextlib.suppress(OSError):  # it has ended
+            ran, queued, _ = file.read_text().split()
+            found[file] = Thread(int(ran) / 1e9, int(queued) / 1e9)
     return found
 
 
@@ -65,7 +74,7 @@ def delay_between(before: RunQueues, after: RunQueues, core_seconds: float, elap
     theirs, ours = _added(before.theirs, after.theirs), _added(before.ours, after.ours)
     crowded = max(0.0, elapsed - (after.idle - before.idle))
     unseen = min(crowded, _MOST * max(0.0, core_seconds - theirs.ran - _SLICE))
-    return ours.queued + min(theirs.queued + unseen, _MOST * core_seconds + _TURNS)
+    return ours.queued - before.reading + min(theirs.queued + unseen, _MOST * core_seconds + _TURNS)
 
 
 def _added(before: Mapping[Path, Thread], after: Mapping[Path, Thread]) -> Thread:
