@@ -277,9 +277,9 @@ class Member(BroadcastMember):
 
     def with_tree(self, overlay: Picture) -> Picture:
         """The picture of a peer of the overlay, with this member's parent and messages."""
-        state = {"messages": len(self.store), **overlay.state}
-        links = {"parent": self.parent}
-        return dataclasses.replace(overlay, links=links, state=state, delivered=self.latest_deliveries())
+        own = BroadcastMember.picture(self)
+        state, links = {**own.state, **overlay.state}, {"parent": self.parent}
+        return dataclasses.replace(overlay, links=links, state=state, delivered=own.delivered)
 
 
 class ChordMember(Chord, Member):
