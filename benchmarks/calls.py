@@ -85,19 +85,24 @@ def bug_of(request: str) -> str:
 
 def observations(examination: WriteExamination) -> Iterator[tuple[str, dict[str, Any]]]:
     """For each bug, all that the checkers need."""
-    check, lab, engine = examination.plan.check, examination.lab, examination.engine
+    check, copy, engine = examination.plan.check, examination.copy, examination.engine
     for request in (write for write in check.notes.writes if bug_of(write.name) in KINDS):
         raced = [
             (
-                [order.samples for order in engine.follow(lab, serial_orders(pair, 2))],
-                [order.samples for order in engine.follow(lab, alone(pair, seen, 2))],
+                [order.samples for order in engine.follow(copy, serial_orders(pair, 2))],
+                [order.samples for order in engine.follow(copy, alone(pair, seen, 2))],
                 seen,
             )
             for pair, seen in check.notes.of(Raced)
             if pair.first is request
         ]
         struck = [result.seen for result in check.results if result.request is request]
-        saved = {"context": lab.visitor.context, "samples": request.samples, "struck": struck, "raced": raced}
+        saved = {
+            "context": copy.observer.context,
+            "samples": request.samples,
+            "struck": struck,
+            "raced": raced,
+        }
         yield bug_of(request.name), saved
 
 

@@ -59,14 +59,14 @@ class System:
         services = {one.name: one for one in sandbox.description.services}
         subject = SimpleNamespace(
             sandbox=sandbox, operations=sandbox, description=sandbox.description, services=services,
-            parts=[*services], system=SimpleNamespace(inspections={}), session=SimpleNamespace(home=janitor),
+            parts=[*services], system=SimpleNamespace(inspections={}), janitor=janitor,
         )  # fmt: skip
         self.stores = Stores(subject)
         self.changes = Changes(self.stores)
         stack.callback(lambda: wait(self.changes.close()))
 
     def socket(self, store="db"):
-        assert self.wait(self.stores.look(store, patience=30)) is not None, self.stores.unread
+        assert self.wait(self.stores.look(store, seconds=30)) is not None, self.stores.unread
         return self.wait(self.stores.reader(store)).path
 
     def postgresql(self, database="postgres"):

@@ -102,7 +102,7 @@ def test_workers_that_have_raced_in_a_sample_clear_nothing():
 
 def renew(file):
     def covered(results):
-        loop, follow = results.check, lambda steps: results.engine.follow(results.lab, steps)
+        loop, follow = results.check, lambda steps: results.engine.follow(results.copy, steps)
         raced = [
             (
                 [one.samples for one in follow(serial_orders(pair, 2))],
@@ -115,7 +115,7 @@ def renew(file):
             (one.samples, follow(serial_orders(Pair(one, Sent(one)), 2))[0].samples, one.text)
             for one in loop.notes.writes
         ]
-        found = Saved(loop.runner.visitor.context, raced, repeated)
+        found = Saved(results.copy.observer.context, raced, repeated)
         file.write_bytes(gzip.compress(msgspec.json.encode(found), mtime=0))
         return Calls()
 

@@ -19,7 +19,7 @@ def steer(wires: Wires, avoided: Collection[str], users: str, since: float) -> b
         server, link, exchange = client.peer, client.link, client.exchange
         if not client.client or server is None or link is None or link.target not in avoided:
             continue
-        if exchange is None or not exchange[7] or max(client.moved, server.moved) > since:
+        if exchange is None or not exchange[7] or exchange[4] > since:
             continue
         if link.source != users and _HTTP_ANSWER.match(exchange[8]):
             client.peer = server.peer = None
