@@ -18,8 +18,8 @@ import msgspec
 
 from common import arguments, emit, environment
 from polyarch.diagnosis.engine.scope import Scope
-from polyarch.diagnosis.lab.load.users import Scripted
 from polyarch.diagnosis.outages.diagnose import Examiner
+from polyarch.diagnosis.outages.load.users import Scripted
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.options import Conditions
 from polyarch.experiment.trial.trial import Trial

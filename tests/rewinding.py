@@ -12,8 +12,8 @@ import pytest
 import uvloop
 from msgspec.structs import replace
 
-from polyarch.diagnosis.lab.runner.changes import Changes
-from polyarch.diagnosis.lab.stores import Stores
+from polyarch.diagnosis.copy.observing.changes import Changes
+from polyarch.diagnosis.copy.observing.stores import Stores
 from polyarch.own_systems.instruments.feeds.feed import net
 from polyarch.own_systems.sandbox.local.client import Lab
 from polyarch.own_systems.system import OwnSystem, laboratory

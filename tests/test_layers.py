@@ -27,7 +27,7 @@ EXPERIMENT = [
 """The same within ``experiment``."""
 
 DIAGNOSIS = [
-    f"diagnosis.{name}" for name in ("capacity", "outages", "checks", "engine", "lab", "findings", "oracle")
+    f"diagnosis.{name}" for name in ("capacity", "outages", "checks", "engine", "copy", "findings", "oracle")
 ]
 """The same within ``diagnosis``."""
 
@@ -251,7 +251,7 @@ def test_a_cycle_is_found() -> None:
         ("experiment.catalogue", "from polyarch.experiment.results.run import RunRecord"),
         ("choosing.studies.compare", "from polyarch.diagnosis import diagnose"),
         ("diagnosis.outages.diagnose", "from polyarch.report.deploy import plan"),
-        ("diagnosis.lab.lab", "from polyarch.diagnosis.engine.ledger import Ledger"),
+        ("diagnosis.copy.copy", "from polyarch.diagnosis.engine.ledger import Ledger"),
         ("own_systems.products.known", "from polyarch.own_systems.sandbox.local import client"),
         ("api", "from polyarch.evidence import claims"),
     ],

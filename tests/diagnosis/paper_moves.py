@@ -13,10 +13,10 @@ from polyarch.diagnosis.checks.architectures.crossing import Crossed
 from polyarch.diagnosis.checks.architectures.kinds import replicas
 from polyarch.diagnosis.checks.architectures.move import all_moves
 from polyarch.diagnosis.checks.architectures.unchanged import Unchanged
+from polyarch.diagnosis.copy import scenario as steps
+from polyarch.diagnosis.copy.journey import Journey, Shown, Snapshot
+from polyarch.diagnosis.copy.observing.visible import page_of
 from polyarch.diagnosis.engine.queue import Engine
-from polyarch.diagnosis.lab.instances import steps
-from polyarch.diagnosis.lab.journeys.shown import Journey, Shown, State
-from polyarch.diagnosis.lab.journeys.visible import page_of
 from polyarch.diagnosis.oracle.aims import Call
 from polyarch.diagnosis.oracle.observation import Answer, Context, Observation, Timed
 from polyarch.diagnosis.oracle.passages import Moment, Passage
@@ -38,7 +38,7 @@ class PaperMoves:
         self.handle, self.job, self.timer = handle, job, timer
         self.rows, self.mounted, self.states, self.tokens = [], {}, [], {}
         self.memory, self.files = {0: {}}, [{}, {}]
-        journey, jar = Journey(SimpleNamespace(context=CONTEXT, skipped=0.0)), {}
+        journey, jar = Journey(SimpleNamespace(context=CONTEXT, ahead=0.0)), {}
         for line in lines:
             step = Shown(journey, "web", Request(*line.split(), b"", dict(jar)), self.state())
             outcome = self.send(steps.Send(step, is_aside=True))
@@ -66,7 +66,7 @@ class PaperMoves:
 
     def state(self):
         self.states.append(copy.deepcopy((self.rows, self.mounted)))
-        return State(len(self.states) - 1, 0, dict(self.tokens))
+        return Snapshot(len(self.states) - 1, 0, dict(self.tokens))
 
     def perform(self, step):
         match step:
@@ -74,10 +74,10 @@ class PaperMoves:
                 self.memory = {instance: {} for instance in instances}
                 self.files = [self.files[0] if keeps_files else {}, {}]
                 self.perform(steps.Restore(state))
-            case steps.Restore(state):
+            case steps.Restore(state, ""):
                 self.rows, self.mounted = copy.deepcopy(self.states[state.stores])
-                self.tokens = dict(state.substitutes)
-            case steps.RestoreFolder(_, folder):
+                self.tokens = dict(state.tokens)
+            case steps.Restore(_, folder):
                 self.mounted = {path: text for path, text in self.mounted.items() if folder not in path}
             case steps.Send():
                 return self.send(step)
@@ -97,7 +97,7 @@ class PaperMoves:
         return Answer(step.name, "accepted" if step.accepts(response) else "error", str(response.status), 1.0)
 
     def send(self, order):
-        step, before, count, paths = order.step, self.state(), len(self.rows), {*self.mounted}
+        step, before, count, paths = order.request, self.state(), len(self.rows), {*self.mounted}
         sent = with_substitutes(step.sent, self.tokens)
         sent = sent if order.headers is None else replace(sent, headers=order.headers)
         request = SimpleNamespace(
@@ -115,7 +115,7 @@ class PaperMoves:
         result = self.handle(request)
         status, body = (result, "") if isinstance(result, int) else (200, result or "done")
         response = Response(status, body.encode(), "text/html", request.out, tuple(request.cookies))
-        late = [] if order.frozen else self.job(self.rows) * (len(self.memory) if order.held else 1)
+        late = [] if order.frozen else self.job(self.rows) * (len(self.memory) if order.faults else 1)
         self.rows += late
         calls = (
             Timed(Call(step.name, "web", "db", "INSERT INTO rows", n), 2, 2) for n, _ in enumerate(late, 1)

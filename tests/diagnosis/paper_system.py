@@ -1,10 +1,11 @@
-"""An application in a dictionary, on which the real engine, kinds and rewinding run without any process."""
+"""An application in a dictionary.  Only its sandbox is made of paper: the engine, the checks and the whole
+copy are the real ones."""
 
 import asyncio
 import copy
 import json
-from collections import Counter
-from unittest import mock
+from collections import Counter, defaultdict
+from types import SimpleNamespace
 
 from msgspec.structs import replace
 
@@ -12,93 +13,231 @@ from polyarch.core import Request, Response
 from polyarch.diagnosis.checks.writes.breadth_first import BreadthFirst
 from polyarch.diagnosis.checks.writes.check import WriteCheck
 from polyarch.diagnosis.checks.writes.results import Results
+from polyarch.diagnosis.copy.controls import Controls
+from polyarch.diagnosis.copy.copy import Copy
+from polyarch.diagnosis.copy.health import Health
+from polyarch.diagnosis.copy.journey import Journey, Shown
+from polyarch.diagnosis.copy.later_pages import with_later_pages
+from polyarch.diagnosis.copy.observing.sqlite_calls import Holding
+from polyarch.diagnosis.copy.recording.selection import writes_of
+from polyarch.diagnosis.copy.restore import Restorer
+from polyarch.diagnosis.copy.samples import Samples
+from polyarch.diagnosis.copy.scenario import Trace
+from polyarch.diagnosis.copy.send import Sender
+from polyarch.diagnosis.copy.settle import Settler
 from polyarch.diagnosis.engine.queue import Engine
 from polyarch.diagnosis.engine.scope import Scope
 from polyarch.diagnosis.findings.record import OF_WRITES, Diagnosis
-from polyarch.diagnosis.lab.journey_lab import JourneyLab
-from polyarch.diagnosis.lab.journeys.rewinding import Rewound
-from polyarch.diagnosis.lab.journeys.selection import writes_of
-from polyarch.diagnosis.lab.journeys.shown import Journey, Shown, State
-from polyarch.diagnosis.lab.lab import RequestLab
-from polyarch.diagnosis.lab.runner.perform import VisitRunner
-from polyarch.diagnosis.lab.runner.visits import answer_of
-from polyarch.diagnosis.oracle.aims import LOST_REPLY, LOST_REQUEST, Call
+from polyarch.diagnosis.oracle.aims import Call
 from polyarch.diagnosis.oracle.observation import Answer, Context, Observation, Timed
 from polyarch.own_systems.instruments.feeds.feed import Change
+from polyarch.runtimes.links.call_faults import Hit
+
+
+def returning(value=None):
+    async def call(*_, **__):
+        return value
+
+    return call
+
+
+class PaperObserver:
+    """The rows and the calls of the application.  A held call strikes, but nothing overlaps it."""
+
+    is_joining, joined, idle, ahead, now, active, refusals = False, -1e9, frozenset(), 0.0, 0.0, 0.0, ()
+    look = release = rest = returning(False)
+    stopped_gap = returning("")
+
+    def __init__(self, context):
+        self.context, self.services, self.endings = context, {"web-0": "web"}, []
+        self.rows, self.states, self.read_rows = {}, [], {}
+        self.faults, self.hits, self.messages = {}, [], []
+        self.changes = SimpleNamespace(
+            mark=self._mark,
+            rewind=self._rewind,
+            read=self.read,
+            hasten=returning(),
+            shared={},
+            brokers=(),
+            remarks=(),
+        )
+        self.sqlite = SimpleNamespace(has_missed=False, holding=Holding(), obstacles={})
+        self.stopped = SimpleNamespace(stranded="")
+        self.subject = SimpleNamespace(
+            services=defaultdict(lambda: SimpleNamespace(what="")),
+            parts=["web"],
+            workers=[],
+            programs={"web-0": SimpleNamespace(kill=returning(), restart=returning())},
+            operations=None,
+            local=SimpleNamespace(mark_stand_ins=returning(0), rewind_stand_ins=returning()),
+            sandbox=SimpleNamespace(outside_hosts=returning([])),
+            system=SimpleNamespace(front_service="web"),
+            description=SimpleNamespace(old_tree=""),
+            phase=lambda name: None,
+            wait=lambda call: asyncio.run(call()),
+        )
+
+    async def watch(self, mark="", faults=(), **_):
+        self.faults, self.hits, self.messages = dict(faults), [], []
+
+    def calls(self, request=""):
+        return tuple(replace(timed, call=replace(timed.call, request=request)) for timed in self.messages)
+
+    async def completed(self, seen):
+        return replace(
+            seen, calls=self.calls(seen.answers[0].request), changes=(*seen.changes, *await self.read())
+        )
+
+    async def read(self):
+        before, self.read_rows = self.read_rows, copy.deepcopy(self.rows)
+        return [
+            Change(
+                *(("db", table, "row") if key else ("web", table, "file")),
+                key,
+                old and json.dumps(old),
+                None if row is None else json.dumps(row),
+            )
+            for table, key in {**self.rows, **before}
+            if (old := before.get((table, key))) != (row := self.rows.get((table, key)))
+        ]
+
+    def _mark(self):
+        self.states.append(copy.deepcopy(self.rows))
+        return len(self.states) - 1
+
+    async def _rewind(self, mark):
+        self.rows, self.read_rows = (copy.deepcopy(self.states[mark]) for _ in range(2))
+        return {}
+
+
+class PaperSettler(Settler):
+    """Nothing happens after an answer, so a wait only moves the time."""
+
+    async def wait(self, silence=float("inf"), *, at_most=None, until=lambda: False, wake=(), **_):
+        await asyncio.gather(*wake)
+        if not until():
+            self.observer.now += min(silence, at_most or silence) + 1e-6
 
 
 class PaperSystem:
-    """``serve(system, path, fields)`` returns a status or a body.  Requests never really overlap."""
+    """``serve(system, path, fields)`` returns a status or a body."""
 
     def __init__(self, serve, **context):
-        self.serve, self.rows, self.memory, self.states, self.now = serve, {}, {}, [], 0.0
-        self.aims, self.calls, self.name, self.plans, self.restarts = {}, [], "", [], 0
-        visitor = self.visitor = mock.AsyncMock(ended=[], left_down={}, services={"web-0": "web"})
-        visitor.skipped = visitor.poll_interval = 0.0
-        visitor.now, visitor.waits = lambda x: x.now, None
-        visitor.context = Context(feeds=("db",), **context)
-        visitor.subject.services, visitor.subject.system.front_service = {}, "web"
-        visitor.changes.configure_mock(rewind=self._rewind, shared={}, brokers=())
-        visitor.stopped.stranded = visitor.stopped_gap.return_value = ""
-        self.journey = Journey(visitor)
-        self.watcher = mock.Mock(
-            visitor=visitor, journey=self.journey, exchange=self._exchange, state=self._state, unwatched=0
-        )
-        self.origin = Rewound(self.watcher)
-        self.origin.stage.observe, self.origin.restart = self._observe, self._restart
-        self.trial = mock.Mock(perform=lambda work: asyncio.run(work(self)), stopped=False)
+        self.serve, self.memory, self.scenarios, self.restarts = serve, {}, [], 0
+        self.observer = PaperObserver(Context(feeds=("db",), **context))
+        self.journey = Journey(self.observer)
+        instances = self.instances = SimpleNamespace(
+            running=["web-0"], processes=["web-0"], client=self, numbered=lambda _: ["web-0"],
+            steer=returning(), clean=returning(), kill=self._kill, start_serving=self._start,
+        )  # fmt: skip
+        self.copy = Copy.__new__(Copy)
+        settler = PaperSettler(self.observer)
+        sender = Sender(settler, instances)
+        self._perform, sender.perform = sender.perform, self._note_and_perform
+        clock = SimpleNamespace(has_travelled=False, set_date=returning())
+        health = Health(Restorer(sender, clock, 0))
+        parts = {
+            "subject": self.observer.subject,
+            "observer": self.observer,
+            "settler": settler,
+            "sender": sender,
+            "health": health,
+            "restorer": health.restorer,
+            "instances": instances,
+            "samples": Samples(health, returning()),
+            "journey": self.journey,
+            "recorder": SimpleNamespace(unwatched=0),
+            "playing": SimpleNamespace(problems=dict),
+            "invariants": SimpleNamespace(
+                stores=SimpleNamespace(ignored=()), look=lambda _: None, findings=list
+            ),
+        }
+        vars(self.copy).update(parts, ended=0.0, experiments=0, doing="", is_interrupted=False, starting=0.0)
+        self.copy.rest = lambda: None
 
     # -- for the application --
+
+    @property
+    def rows(self):
+        return self.observer.rows
+
+    @rows.setter
+    def rows(self, rows):
+        self.observer.rows = rows
+
+    @property
+    def now(self):
+        return self.observer.now
+
+    @now.setter
+    def now(self, seconds):
+        self.observer.now = seconds
+
+    @property
+    def aims(self):
+        """The faults of the present scenario."""
+        return self.scenarios[-1].aims if self.observer.faults else ()
+
+    @property
+    def calls(self):
+        return self.observer.messages
+
+    def go_on(self, later):
+        return asyncio.run(with_later_pages(self.copy.sender, Trace(Observation()), later))
 
     def table(self, name):
         return [row for (table, _), row in self.rows.items() if table == name]
 
     def write(self, table, key=None, form=0, **cells):
+        observer = self.observer
         name = f"UPDATE {table}" if (table, key) in self.rows else f"INSERT INTO {table}"
-        call = Call(self.name, "web", "db", name, 1 + Counter(t.call.name for t in self.calls)[name])
-        way, at = self.aims.get(call), len(self.calls) / 1000
-        self.calls.append(Timed(call, at, at, struck=bool(way), arrived=way != LOST_REQUEST, form=form))
-        if way != LOST_REQUEST:
+        call = Call("", "web", "db", name, 1 + Counter(timed.call.name for timed in observer.messages)[name])
+        point = next((one for one in observer.faults if one == call.point(reply=one.reply)), None)
+        is_dropped, at = observer.faults.get(point) == "drop", len(observer.messages) / 1000
+        has_arrived = not is_dropped or point.reply
+        observer.messages.append(Timed(call, at, at, struck=bool(point), arrived=has_arrived, form=form))
+        if point:
+            observer.hits.append(Hit(point, "web-0", 0, waiting=False))
+        if has_arrived:
             self.rows[table, key or str(len(self.table(table)) + 1)] = cells
-        if way in (LOST_REPLY, LOST_REQUEST):
+        if is_dropped:
             raise ConnectionError
 
     # -- for the test --
 
     def show(self, line, fields=None, **headers):
         body = json.dumps(fields).encode() if fields else b""
-        shown = Shown(self.journey, "web", Request(*line.split(), body, headers), asyncio.run(self._state()))
-        self.calls, before = [], dict(self.rows)
-        shown.response = asyncio.run(self._exchange("web", shown.sent))
+        before = asyncio.run(self.copy.restorer.snapshot())
+        shown = Shown(self.journey, "web", Request(*line.split(), body, headers), before)
+        asyncio.run(self.observer.watch())
+        shown.response = asyncio.run(self.exchange("web", shown.sent))
         status = shown.response.status
         answer = Answer("", "accepted" if status < 400 else "error", str(status), 1.0)
-        shown.note(self._with_work(Observation(answers=(answer,), rewound=True), before))
+        shown.note(asyncio.run(self.observer.completed(Observation(answers=(answer,), rewound=True))))
         self.journey.add(shown)
         return shown
 
     def plan(self, *kinds, has_controls=False, **chosen):
         """Without controls, each write is known to do again what it did."""
         scope, writes = Scope(**{"quick": True, "races": True, **chosen}), writes_of(self.journey)
-        self.visitor.subject.parts, self.visitor.subject.wait = ["web"], mock.Mock(return_value=[])
-        lab = self.lab = JourneyLab.__new__(JourneyLab)
-        invariants = mock.Mock(written=set(), states=[], findings=list)
-        RequestLab.__init__(lab, VisitRunner(self.trial, self.origin), invariants)
-        lab.playing, lab.hints, lab.workers = mock.Mock(watcher=self.watcher, problems=dict), [], []
-        lab.origin, lab.journey, lab.ended, lab.rest = self.origin, self.journey, 0.0, lambda: None
+        self.copy.writes = writes
         if has_controls:
-            lab.prepare_controls(writes)
+            self.copy.controls = Controls(self.copy.health, writes)
         else:
-            lab.controls = mock.Mock(is_steady=mock.AsyncMock(return_value=True))
+            self.copy.controls = SimpleNamespace(is_steady=returning(True))
             for write in writes:
                 write.learn([write.seen] * 2)
-        self.engine, self.check = Engine(is_thorough=scope.is_thorough), WriteCheck(lab.runner, scope, kinds)
+        self.engine, self.check = (
+            Engine(is_thorough=scope.is_thorough),
+            WriteCheck(self.journey, scope, kinds),
+        )
         self.breadth = BreadthFirst(self.check, writes)
-        self.results = Results(lab, self.engine, self.breadth, writes)
+        self.results = Results(self.copy, self.engine, self.breadth, writes)
         self.engine.plan(self.breadth.experiments())
         return self
 
     def run(self):
-        self.engine.run(self.lab)
+        self.engine.run(self.copy)
         return self
 
     def test(self, *kinds, **chosen):
@@ -116,25 +255,8 @@ class PaperSystem:
 
     # -- in place of the sandbox --
 
-    spawn = staticmethod(asyncio.ensure_future)
-
-    async def sleep(self, seconds):
-        self.now += seconds
-
-    async def _state(self):
-        self.states.append(copy.deepcopy(self.rows))
-        return State(len(self.states) - 1, 0)
-
-    async def _rewind(self, mark):
-        self.rows = copy.deepcopy(self.states[mark])
-        return {}
-
-    async def _restart(self, x):
-        self.memory.clear()
-        self.restarts += 1
-
-    async def _exchange(self, service, request):
-        self.now += 1
+    async def exchange(self, service, request):
+        self.observer.now += 1
         try:
             answer = self.serve(self, request.target, {**request.headers, **json.loads(request.body or "{}")})
         except ConnectionError:
@@ -143,22 +265,15 @@ class PaperSystem:
             Response(answer) if isinstance(answer, int) else Response(200, json.dumps(answer or {}).encode())
         )
 
-    async def _observe(self, x, plan, seen, steps, probes, patience):
-        self.plans.append(plan)
-        self.aims, self.calls, self.name, before = dict(plan.aims), [], steps[0][0].name, dict(self.rows)
-        answers = [answer_of(step[0].name, await self.origin._send(x, *step)) for step in steps]
-        has_hit, self.aims = sum(timed.struck for timed in self.calls) == len(plan.aims), {}
-        return self._with_work(replace(seen, answers=tuple(answers), hit=has_hit), before)
+    async def _kill(self, processes):
+        if [*processes]:
+            self.instances.running = []
 
-    def _with_work(self, seen, before):
-        changes = (
-            Change(
-                *(("db", table, "row") if key else ("web", table, "file")),
-                key,
-                old and json.dumps(old),
-                None if row is None else json.dumps(row),
-            )
-            for table, key in {**self.rows, **before}
-            if (old := before.get((table, key))) != (row := self.rows.get((table, key)))
-        )
-        return replace(seen, calls=tuple(self.calls), changes=tuple(changes))
+    async def _start(self, processes):
+        self.instances.running = [*processes]
+        self.memory.clear()
+        self.restarts += 1
+
+    async def _note_and_perform(self, scenario, **options):
+        self.scenarios.append(scenario)
+        return await self._perform(scenario, **options)

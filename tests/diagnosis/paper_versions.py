@@ -14,12 +14,11 @@ from polyarch.diagnosis.checks.architectures.unchanged import Unchanged
 from polyarch.diagnosis.checks.upgrades import order, stages
 from polyarch.diagnosis.checks.upgrades.references import Versions
 from polyarch.diagnosis.checks.upgrades.tasks import Installation
+from polyarch.diagnosis.copy import scenario as steps
+from polyarch.diagnosis.copy.journey import Journey, Shown, Snapshot
+from polyarch.diagnosis.copy.observing.visible import page_of
+from polyarch.diagnosis.copy.scenario import Column, Inventory
 from polyarch.diagnosis.engine.queue import Engine
-from polyarch.diagnosis.lab.instances import steps as moves
-from polyarch.diagnosis.lab.instances import version_steps as steps
-from polyarch.diagnosis.lab.journeys.shown import Journey, Shown, State
-from polyarch.diagnosis.lab.journeys.visible import page_of
-from polyarch.diagnosis.lab.runner.changes import Column, Inventory
 from polyarch.diagnosis.oracle.aims import Call
 from polyarch.diagnosis.oracle.observation import Answer, Context, Observation, Timed
 from polyarch.diagnosis.oracle.passages import Moment, Passage
@@ -51,26 +50,26 @@ class Copy:
 
     def state(self):
         self.states.append(copy.deepcopy((self.rows, self.cache, self.jobs)))
-        return State(len(self.states) - 1, 0)
+        return Snapshot(len(self.states) - 1, 0)
 
     def perform(self, step):
         match step:
-            case moves.Restart(state, (instance,)):
+            case steps.Restart(state, (instance,)):
                 every = [f"{name.partition('-')[0]}-{instance}" for name in self.memory]
                 self.perform(steps.Deploy(state, every, every))
             case steps.Deploy(state, processes, anew):
                 self.memory = {p: kept for p, kept in self.memory.items() if p in processes and p not in anew}
                 if state:
-                    self.perform(moves.Restore(state))
+                    self.perform(steps.Restore(state))
                 for process in (name for name in processes if name not in self.memory):
                     if cause := self.versions[int(process[-1])].start(self.rows, [*self.memory]):
-                        raise moves.NoStart(process[:-2], cause)
+                        raise steps.NoStart(process[:-2], cause)
                     self.memory[process] = {}
-            case moves.Restore(state):
+            case steps.Restore(state):
                 self.rows, self.cache, self.jobs = copy.deepcopy(self.states[state.stores])
-            case moves.Send():
+            case steps.Send():
                 return self.send(step)
-            case moves.Advance():
+            case steps.Advance():
                 before, locks = copy.deepcopy(self.rows), set()
                 for process in self.memory:
                     self.versions[int(process[-1])].timer(self.rows, locks)
@@ -109,9 +108,9 @@ class Copy:
                 self.jobs.remove(job)
 
     def send(self, order):
-        step, before, rows = order.step, self.state(), copy.deepcopy(self.rows)
+        step, before, rows = order.request, self.state(), copy.deepcopy(self.rows)
         process = f"web-{order.instance}"
-        sent = order.edit(step.sent) if order.edit else step.sent
+        sent = order.message or step.sent
         request = SimpleNamespace(
             line=f"{sent.method} {sent.target}",
             fields=json.loads(sent.body) if b"{" in sent.body else dict(parse_qsl(sent.body.decode())),
@@ -143,7 +142,7 @@ class Copy:
         )  # fmt: skip
         page = replace(page_of(step.name, "", response), is_accepted=outcome == "accepted")
         refusals = tuple((Call(step.name, "web", "db", "SELECT"), text) for text in request.refusals)
-        return moves.Outcome(step, before, step.sent, response, page, seen, refusals)
+        return steps.Outcome(step, before, step.sent, response, page, seen, refusals)
 
 
 def changes(before, after):
@@ -158,18 +157,18 @@ def changes(before, after):
 
 def upgrade(old, new, *lines, named=None, builders=(), unseen=()):
     """The rows of the table by stage, and the findings."""
-    first, journey = Copy([new, new]), Journey(SimpleNamespace(context=CONTEXT, skipped=0.0))
+    first, journey = Copy([new, new]), Journey(SimpleNamespace(context=CONTEXT, ahead=0.0))
     for line in lines:
         method, target, *body = line.split(" ", 2)
         kind = "x-www-form-urlencoded" if "=" in line else "json"
         sent = Request(method, target, "".join(body).encode(), {"content-type": f"application/{kind}"})
         step = Shown(journey, "web", sent, first.state())
-        step.response = first.send(moves.Send(step)).response
-        first.perform(moves.Restore(step.before))
-        step.note(first.send(moves.Send(step)).seen)
+        step.response = first.send(steps.Send(step)).response
+        first.perform(steps.Restore(step.before))
+        step.note(first.send(steps.Send(step)).seen)
         journey.add(step)
     start, programs = journey.shown[0].before, ["web", *(["worker"] if new.work else [])]
-    unchanged = Unchanged(context=CONTEXT, steps=journey.shown, start=start, end=first.state(), wait=1.0)
+    unchanged = Unchanged(context=CONTEXT, steps=journey.shown, start=start, end=first.state())
     known = Versions(
         new=unchanged, programs={OLD: programs, NEW: programs}, workers={"worker"}, start=start, full=start,
         fresh_schema=first.perform(steps.TakeStock()).columns,

@@ -5,7 +5,7 @@ import gc
 
 import pytest
 
-from polyarch.diagnosis.lab.subject import awaited
+from polyarch.diagnosis.outages.subject import awaited
 
 
 async def fail():

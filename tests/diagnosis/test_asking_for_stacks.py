@@ -3,8 +3,7 @@
 import asyncio
 from types import SimpleNamespace
 
-from polyarch.diagnosis.lab.journeys.locating import Asking
-from polyarch.diagnosis.oracle.aims import RACE, Aim, Call
+from polyarch.diagnosis.copy.stacks import Asking
 
 
 def test_a_spare_that_is_not_running_is_not_asked():
@@ -16,6 +15,5 @@ def test_a_spare_that_is_not_running_is_not_asked():
         return []
 
     asking.stacks = stacks
-    plan = SimpleNamespace(aims=[Aim(Call("POST /", "web", "db", "UPDATE users", 1), RACE)])
-    asyncio.run(asking.before(None, plan))
+    asyncio.run(asking.before("web"))
     assert [*asking.idle] == ["web-0"]

@@ -13,10 +13,10 @@ from polyarch.diagnosis.checks.writes.calls.pairs import may_meet_its_next_run, 
 from polyarch.diagnosis.checks.writes.calls.results import Result
 from polyarch.diagnosis.checks.writes.calls.sequence import sequence_of
 from polyarch.diagnosis.checks.writes.kinds import late_jobs, races, refused_reads
+from polyarch.diagnosis.copy.controls import skipped_write
 from polyarch.diagnosis.engine.scope import Scope
 from polyarch.diagnosis.findings.baseline import predates
 from polyarch.diagnosis.findings.record import Diagnosis, Finding, Hop
-from polyarch.diagnosis.lab.journeys.controls import skipped_write
 from polyarch.diagnosis.oracle.aims import KILLED, LATE, LATE_JOBS, LOST_REQUEST, REFUSED, Aim, Call
 from polyarch.diagnosis.oracle.call_records import Calls, Refusal
 from polyarch.diagnosis.oracle.checkers import overtaking
@@ -304,7 +304,7 @@ def test_a_page_that_outlasts_a_refusal_does_not_count_as_answering(struck, stat
 
 
 def test_a_refusal_that_was_not_carried_out_says_nothing(monkeypatch):
-    monkeypatch.setattr(refused_reads, "plan_of", mock.Mock())
+    monkeypatch.setattr(refused_reads, "Scenario", mock.Mock())
     steps = refused_reads._refuse(mock.Mock(), mock.Mock(), mock.Mock())
     next(steps)
     with pytest.raises(StopIteration, match="NotApplicable"):

@@ -6,8 +6,8 @@ import pytest
 from paper_system import PaperSystem
 
 from polyarch.diagnosis.checks.writes.results import in_the_journeys_order
+from polyarch.diagnosis.copy.recording.selection import writes_of
 from polyarch.diagnosis.engine import driver, queue
-from polyarch.diagnosis.lab.journeys.selection import writes_of
 from polyarch.diagnosis.oracle.aims import RACE
 from polyarch.diagnosis.oracle.call_records import Calls, Refusal
 
@@ -27,22 +27,22 @@ def long_writes(count, serve=None):
 
 
 def names_of(plans):
-    return [plan.sent[0].request.name for plan in plans]
+    return [plan.first.name for plan in plans]
 
 
 def test_every_write_gets_a_fault_and_a_race_before_any_gets_a_second_fault():
     system = long_writes(5).test(has_controls=True)
-    faults = [plan for plan in system.plans if plan.aims and plan.aims[0].way != RACE]
+    faults = [plan for plan in system.scenarios if plan.aims and plan.aims[0].way != RACE]
     second = next(plan for plan in faults if "totals" not in plan.aims[0].call.name)
-    earlier = [plan for plan in system.plans[: system.plans.index(second)] if plan.aims]
-    tried = {(plan.sent[0].request.name, plan.aims[0].way == RACE) for plan in earlier}
+    earlier = [plan for plan in system.scenarios[: system.scenarios.index(second)] if plan.aims]
+    tried = {(plan.first.name, plan.aims[0].way == RACE) for plan in earlier}
     assert tried == {(step.name, is_a_race) for step in system.journey.shown for is_a_race in (False, True)}
 
 
 def test_a_control_is_made_when_it_is_needed():
     system = long_writes(5).test(has_controls=True)
-    first_fault = next(number for number, plan in enumerate(system.plans) if plan.aims)
-    assert {*names_of(system.plans[:first_fault])} == {"POST /k"}
+    first_fault = next(number for number, plan in enumerate(system.scenarios) if plan.aims)
+    assert {*names_of(system.scenarios[:first_fault])} == {"POST /k"}
 
 
 @pytest.fixture
@@ -76,24 +76,23 @@ def test_cells_pass_without_the_experiments_beyond_a_plain_break(on_paper_time):
             system.now = 1e6
 
     system.engine.after = after
-    system.origin.stage.faults = mock.Mock()
     assert system.run().row("POST /bill") == "ok ok ok ok"
     assert any("Beyond those of a plain break, 0 of" in limit for limit in system.record.calls.limits)
 
 
 def test_a_slow_series_gives_way_to_the_other_writes(on_paper_time):
     def hang(system, path, fields):
-        if path == "/k" and system.aims and next(iter(system.aims.values())) != RACE:
+        if path == "/k" and system.aims and system.aims[0].way != RACE:
             system.now += 40
 
     system = on_paper_time(long_writes(3, hang)).test()
-    first_of_the_last = names_of(system.plans).index("POST /m")
-    slow = [plan for plan in system.plans[:first_of_the_last] if plan.aims and plan.aims[0].way != RACE]
+    first_of_the_last = names_of(system.scenarios).index("POST /m")
+    slow = [plan for plan in system.scenarios[:first_of_the_last] if plan.aims and plan.aims[0].way != RACE]
     assert names_of(slow).count("POST /k") < names_of(slow).count("POST /l")
     assert system.record.verdict("POST /k", "partial") == "found"
 
 
-def test_a_logout_costs_one_replay_and_not_one_for_each_write():
+def test_a_logout_in_the_journey_costs_no_restart():
     def serve(system, path, fields):
         if path in ("/login", "/logout"):
             return system.memory.update(session=path == "/login")
@@ -109,7 +108,7 @@ def test_a_logout_costs_one_replay_and_not_one_for_each_write():
         assert {system.row(f"POST /{path}") for path in "abcdefgh"[:count]} == {"ok ok ok ok"}
         return system.restarts
 
-    assert restarts(8) == restarts(2) == 2
+    assert restarts(8) == restarts(2) == 0
 
 
 def test_faults_reach_the_calls_that_only_a_later_control_shows():
@@ -119,11 +118,11 @@ def test_faults_reach_the_calls_that_only_a_later_control_shows():
     def after(experiment):
         if experiment.key == "POST /k":  # as when another write has shown that the system works late
             system.serve = lambda *request: serve(*request) or system.write("mails", to="ada")
-            system.lab.controls._has_failed.clear()
+            system.copy.controls._objections.clear()
 
     system.engine.after = after
     system.run()
-    assert any(aim.call.name == "INSERT INTO mails" for plan in system.plans for aim in plan.aims)
+    assert any(aim.call.name == "INSERT INTO mails" for plan in system.scenarios for aim in plan.aims)
 
 
 def test_requests_that_differ_only_in_a_name_in_their_path_are_one_kind():

@@ -6,7 +6,7 @@ import asyncio
 import dataclasses
 from types import SimpleNamespace
 
-from polyarch.diagnosis.lab.instances.waits import Waits
+from polyarch.diagnosis.copy.clock import Clock
 from polyarch.own_systems.instruments.clock.dials import Sleeper
 from polyarch.own_systems.instruments.clock.keeper import Reading
 
@@ -15,57 +15,51 @@ SILENCE = 0.39
 
 @dataclasses.dataclass
 class Paper:
-    """A program that sleeps several times and then makes a call, with its clock and its visitor."""
+    """A program that sleeps several times and then makes a call, with its clock and its observer."""
 
     sleeps: list[float]
     is_napping: bool = False
     is_busy: bool = False
     kernel_timers: tuple[str, ...] = ()
-    real: float = 0.0
+    date: float = 0.0
     skipped: float = 0.0
     ahead: float = 0.0
     active: float = 0.0
     asleep_since: float = 0.0
 
-    def now(self, x: object = None) -> float:
-        return self.real + self.ahead
+    @property
+    def now(self) -> float:
+        return self.skipped
 
-    async def sleep(self, seconds: float) -> None:
-        self.real += seconds
-
-    async def fetch(self) -> bool:
-        return not self.sleeps
+    async def look(self) -> None:
+        if not self.sleeps and not self.active:
+            self.active = self.now
 
     async def clock(self, order: str, *arguments: float) -> Reading:
         if order == "leap":
-            self.ahead = arguments[0] - self.real
-            if self.now() >= self.asleep_since + self.sleeps[0]:
-                self.sleeps, self.asleep_since = self.sleeps[1:], self.now()
-        sleepers = [Sleeper("web-0", self.asleep_since + one - self.now(), one) for one in self.sleeps[:1]]
+            self.date = arguments[0]
+            if self.date >= self.asleep_since + self.sleeps[0]:
+                self.sleeps, self.asleep_since = self.sleeps[1:], self.date
+        sleepers = [Sleeper("web-0", self.asleep_since + one - self.date, one) for one in self.sleeps[:1]]
         return Reading(
-            self.now(), self.ahead, tuple(sleepers), self.kernel_timers,
+            self.date, self.date, tuple(sleepers), self.kernel_timers,
             is_busy=self.is_busy, is_napping=self.is_napping,
         )  # fmt: skip
 
-    def calls(self, request: str) -> tuple[()]:
-        return ()
-
-    async def unmoved(self) -> tuple[()]:
+    def calls(self) -> tuple[()]:
         return ()
 
     def step_through(self) -> bool:
-        subject = SimpleNamespace(services={}, parts=[])
-        clock = SimpleNamespace(
-            visitor=self, subject=subject, operations=self, obstacle="", unmoved=self.unmoved
+        self.subject = SimpleNamespace(local=self)
+        return asyncio.run(
+            Clock(self).skip(lambda: 0 if self.active else SILENCE - self.now, is_a_timeout=False)
         )
-        return asyncio.run(Waits(clock).step_through(self, SILENCE))
 
 
 def test_a_call_after_several_short_sleeps_is_seen():
     paper = Paper([0.04] * 7)
     assert paper.step_through()
     assert 0.28 < paper.active < SILENCE
-    assert not paper.real
 
 
 def test_a_later_timer_is_left_alone():
@@ -76,8 +70,7 @@ def test_a_later_timer_is_left_alone():
 
 def test_naps_get_the_real_time():
     paper = Paper([9.0], is_napping=True)
-    paper.step_through()
-    assert paper.real >= SILENCE
+    assert not paper.step_through()
     assert not paper.skipped
 
 

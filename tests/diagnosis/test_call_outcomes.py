@@ -5,8 +5,8 @@ from types import SimpleNamespace
 import pytest
 
 import polyarch as pa
+from polyarch.diagnosis.copy.observing.stores import loss_of
 from polyarch.diagnosis.findings.baseline import judged, unmeasured, weaker_than
-from polyarch.diagnosis.lab.stores import loss_of
 from polyarch.diagnosis.oracle.aims import Call, parse_call
 from polyarch.diagnosis.oracle.call_records import CallResult, Calls, RequestCalls, Struck
 from polyarch.diagnosis.outages.runner.caches import has_refilled

@@ -7,13 +7,13 @@ from unittest import mock
 
 import pytest
 
+from polyarch.diagnosis.copy.scenario import Unreadable
 from polyarch.diagnosis.engine.copies import shared
 from polyarch.diagnosis.engine.experiment import Cell, Experiment, Finished
 from polyarch.diagnosis.engine.queue import Engine
 from polyarch.diagnosis.engine.steps import Remark, Report
 from polyarch.diagnosis.findings.merging import combined_calls
 from polyarch.diagnosis.findings.record import Finding
-from polyarch.diagnosis.lab.runner.changes import Unreadable
 from polyarch.diagnosis.oracle.aims import Call
 from polyarch.diagnosis.oracle.call_records import CallResult, Calls, Gap, RequestCalls, Struck, Writes
 

@@ -10,8 +10,8 @@ from paper_moves import PaperMoves
 from polyarch.diagnosis.capacity.setups import Checked, verdict_of
 from polyarch.diagnosis.checks.architectures.databases import attached_poolers
 from polyarch.diagnosis.checks.architectures.findings import finding
+from polyarch.diagnosis.copy import scenario as steps
 from polyarch.diagnosis.findings.record import Moved
-from polyarch.diagnosis.lab.instances import steps
 from polyarch.own_systems.products.catalogue.postgresql.session_state import SessionState
 from polyarch.own_systems.products.catalogue.postgresql.wire import Message, query
 

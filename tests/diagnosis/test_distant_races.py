@@ -36,7 +36,7 @@ def test_a_request_is_held_before_it_loads_again_what_the_other_writes():
     def serve(system, path, fields):
         for number in 1, 2:
             at = len(system.calls) / 1000
-            call = Call(system.name, "web", "db", "SELECT FROM choirs", number)
+            call = Call("", "web", "db", "SELECT FROM choirs", number)
             system.calls.append(Timed(call, at, at, form=7))
         system.write(path[1:], "1", name=path)
 

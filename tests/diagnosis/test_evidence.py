@@ -9,11 +9,11 @@ from types import SimpleNamespace
 import pytest
 
 from polyarch.core import Done
+from polyarch.diagnosis.copy.observing.stores import loss_of
 from polyarch.diagnosis.findings.baseline import expectations, is_new, judged, unmeasured
 from polyarch.diagnosis.findings.needs import needs_of
 from polyarch.diagnosis.findings.of_outages import Findings
 from polyarch.diagnosis.findings.record import Finding
-from polyarch.diagnosis.lab.stores import loss_of
 from polyarch.diagnosis.oracle.outages import Observed
 from polyarch.diagnosis.oracle.usual.reach import Reach
 from polyarch.experiment.probes.outage import Outage

@@ -6,8 +6,8 @@ import pytest
 from msgspec.structs import replace
 from paper_moves import PaperMoves
 
-from polyarch.diagnosis.lab.instances import steps
-from polyarch.diagnosis.lab.instances.failures import Endure, Endured, Failing, WorksAfterRestart
+from polyarch.diagnosis.copy import scenario as steps
+from polyarch.diagnosis.copy.scenario import Endure, Endured, Failing, WorksAfterRestart
 from polyarch.diagnosis.oracle.checkers.pages import page_difference
 
 

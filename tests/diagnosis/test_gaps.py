@@ -12,18 +12,18 @@ from paper_system import PaperSystem
 from polyarch.diagnosis.checks.writes import results
 from polyarch.diagnosis.checks.writes.calls.pairs import twice
 from polyarch.diagnosis.checks.writes.kinds import faults, old_pages, races, repeats, retries, swaps
+from polyarch.diagnosis.copy.controls import Controls
+from polyarch.diagnosis.copy.observing.sqlite_calls import Holding
+from polyarch.diagnosis.copy.recording import selection
+from polyarch.diagnosis.copy.scenario import Send, Trace
+from polyarch.diagnosis.copy.sqlite_holds import SqliteHolds
 from polyarch.diagnosis.engine.queue import Engine
 from polyarch.diagnosis.findings.record import Diagnosis
-from polyarch.diagnosis.lab.journeys import selection
-from polyarch.diagnosis.lab.journeys.controls import Controls
-from polyarch.diagnosis.lab.runner.learning import Learner
-from polyarch.diagnosis.lab.runner.plans import Sent
-from polyarch.diagnosis.lab.runner.sqlite_calls import Holding
-from polyarch.diagnosis.lab.runner.sqlite_holds import SqliteHolds
-from polyarch.diagnosis.oracle.aims import RACE, SQLITE, Aim, Call
+from polyarch.diagnosis.oracle.aims import SQLITE, Call
 from polyarch.diagnosis.oracle.checkers.loads import LoadChecker
 from polyarch.diagnosis.oracle.observation import Answer, Http, Observation, Recovery, Timed
 from polyarch.diagnosis.oracle.usual.facts import Place
+from polyarch.diagnosis.outages.runner.learning import Learner
 from polyarch.diagnosis.outages.totals import _gaps_under_load, writes_of_visits
 from polyarch.own_systems.instruments.feeds.feed import Change
 from polyarch.own_systems.requests.visits import Script
@@ -46,14 +46,16 @@ def reasons(system, request=PAY):
 
 def altering(system, change, times=99):
     """Alter the first observations for which ``change(plan, seen)`` gives other fields."""
-    observe, counter = system.origin.observe, itertools.count()
+    run, counter = system.copy.health.run, itertools.count()
 
-    async def altered(x, plan, *more):
-        seen = await observe(x, plan, *more)
-        fields = change(plan, seen)
-        return replace(seen, **fields) if fields and next(counter) < times else seen
+    async def altered(plan, **options):
+        trace = await run(plan, **options)
+        fields = change(plan, trace.seen)
+        return (
+            trace._replace(seen=replace(trace.seen, **fields)) if fields and next(counter) < times else trace
+        )
 
-    system.origin.observe = altered
+    system.copy.health.run = altered
     return system
 
 
@@ -85,8 +87,8 @@ def test_a_repeat_that_doubles_its_work_only_once():
 def test_a_serial_order_that_cannot_be_observed_clears_neither_request():
     system, write = shown(lambda system, *_: [system.write(table, cents=7) for table in "ab"])
     other = system.show("POST /tip")
-    order = Sent(write), Sent(other)
-    altering(system, lambda plan, _: plan.sent == order and not plan.aims and {"gap": "db is away"})
+    order = Send(write), Send(other)
+    altering(system, lambda plan, _: plan.in_a_row == order and not plan.aims and {"gap": "db is away"})
     system.plan(races.KIND).breadth.writes.remove(other)  # only the experiments of the first request
     system.engine, system.results._writes = Engine(), [write]
     system.results.engine = system.engine
@@ -94,7 +96,7 @@ def test_a_serial_order_that_cannot_be_observed_clears_neither_request():
     system.breadth.writes.append(other)
     system.run()
     assert "db is away" in reasons(system, other.name)
-    assert not any(plan.aims and plan.sent == order for plan in system.plans)
+    assert not any(plan.aims and plan.in_a_row == order for plan in system.scenarios)
 
 
 @pytest.mark.parametrize(
@@ -162,7 +164,7 @@ def test_an_event_that_cannot_be_made_to_come_early(monkeypatch):
 )
 def test_rows_that_no_call_has_written(reason):
     system, write = shown()
-    system.visitor.sqlite.obstacles = {}
+    system.observer.sqlite.obstacles = {}
     write.note(replace(write.seen, changes=(Change("web", "bills", "row", "1", None, '{"cents": 7}'),)))
     system.plan().breadth.begun.append(write)
     assert reason in reasons(system)
@@ -170,7 +172,7 @@ def test_rows_that_no_call_has_written(reason):
 
 def test_a_poller_that_never_found_work():
     system, _ = shown(idle=(("clerk", "db", "SELECT FROM payments"),))
-    system.visitor.services["clerk-0"] = "clerk"
+    system.observer.services["clerk-0"] = "clerk"
     assert "never found work" in reasons(system.test())
 
 
@@ -185,8 +187,8 @@ def test_a_worker_that_doubles_its_calls_by_itself():
 
 def test_what_was_shown_but_not_tested():
     system, write = shown()
-    system.test().watcher.unwatched = 1
-    system.lab.writes = [write]
+    system.test().copy.recorder.unwatched = 1
+    system.copy.writes = [write]
     system.results.ignored, system.results.playing.problems = (), lambda: {"POST /step": "it gets 409"}
     refused = system.show("POST /visit")
     refused.script = Script(steps=())
@@ -196,7 +198,7 @@ def test_what_was_shown_but_not_tested():
 
 
 def test_the_writes_of_a_load_that_could_not_be_learned():
-    learner = Learner(shown()[0].visitor, has_workers=False)
+    learner = Learner(shown()[0].observer, has_workers=False)
     learner.failed["POST /visit"] = "it never succeeds"
     learner.rare.append(Call("POST /rare", "web", "db", "UPDATE prizes"))
     assert [gap.request for gap in writes_of_visits(learner)[1]] == ["POST /visit", "POST /rare"]
@@ -223,8 +225,8 @@ def test_more_kinds_of_write_than_a_run_takes(monkeypatch):
 def test_a_write_that_does_something_else_after_a_rewind(serve, reason):
     system, write = shown()
     system.serve = serve
-    controls = Controls(system.origin, [write], (), has_workers=False)
-    asyncio.run(controls.with_more_effort(system, write))
+    controls = Controls(system.copy.health, [write])
+    asyncio.run(controls.climb(write))
     assert reason in write.untested
 
 
@@ -243,17 +245,19 @@ def test_a_write_that_has_met_only_an_outage(doubt, reason):
     ],
 )
 def test_a_race_that_sqlite_has_spoiled(hold, answer, caveat):
-    plan = twice(shown()[1])._replace(aims=(Aim(Call(PAY, "web", SQLITE, "UPDATE bills"), RACE),))
-    holds = SqliteHolds(mock.Mock(perform=lambda *_: Observation(answers=(Answer(PAY, *answer),))), None, str)
-    holds._control = lambda *_: Holding(hold)
-    assert caveat in holds.perform(plan, None, None).caveat
+    race = twice(shown()[1]).with_race(Call(PAY, "web", SQLITE, "UPDATE bills"))
+    samples = mock.AsyncMock()
+    samples.health.run.return_value = Trace(Observation(answers=(Answer(PAY, *answer),)))
+    holds = SqliteHolds(samples)
+    holds._control = mock.AsyncMock(return_value=Holding(hold))
+    assert caveat in asyncio.run(holds.run(race, is_confirmation=False)).caveat
 
 
 def test_a_run_that_ends_before_any_experiment_is_undecided(monkeypatch):
     system, _ = shown()
     system.plan().engine.deadline = 0.0
     found = system.run().results
-    found.invariants.configure_mock(recorded=lambda record: record)
+    found.invariants.recorded = lambda record: record
     found.playing.shown = []
     bare = Diagnosis(system="", front="", requests=(), parts=(), run=None)
     monkeypatch.setattr(results, "record_of_the_journey", lambda *_: bare)

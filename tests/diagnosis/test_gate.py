@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from polyarch.core import Verdict
 from polyarch.diagnosis.capacity import setups
 from polyarch.diagnosis.checks.journey_record import _dropped
+from polyarch.diagnosis.copy.recording.playing import failures_among
 from polyarch.diagnosis.findings.gate import gated, without_ignored_gaps
 from polyarch.diagnosis.findings.record import Diagnosis, Moved
 from polyarch.diagnosis.oracle.call_records import Gap
@@ -169,7 +170,9 @@ def test_a_step_that_fails_without_a_fault_is_dropped():
 
     shown = [step("GET /home", 404), step("POST /pay", 500), step("POST /login", 403)]
     played = [SimpleNamespace(shown=shown[0], problem="gets 404", is_a_login=False, has_written=False)]
-    lab = SimpleNamespace(playing=SimpleNamespace(steps=played), journey=SimpleNamespace(shown=shown))
+    lab = SimpleNamespace(
+        playing=SimpleNamespace(failures=lambda: failures_among(played)), journey=SimpleNamespace(shown=shown)
+    )
     assert dict(_dropped(lab, ())) == {
         "GET /home": "step 1 of the journey gets 404",
         "POST /pay": "it gets 500 even without a fault",

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from polyarch.diagnosis.lab.runner.learning import names_a_write
+from polyarch.diagnosis.copy.journey import names_a_write
 from polyarch.own_systems.requests.job import Requests
 
 

@@ -6,9 +6,9 @@ from paper_system import PaperSystem
 from test_gate import CLEAN, RACE
 
 from polyarch.core import Random, Verdict
-from polyarch.diagnosis.lab.invariants import NO_FAULT
-from polyarch.diagnosis.lab.journeys.selection import writes_of
-from polyarch.diagnosis.lab.runner.draws import draws, with_variants
+from polyarch.diagnosis.copy.invariants import NO_FAULT
+from polyarch.diagnosis.copy.recording.draws import draws, with_variants
+from polyarch.diagnosis.copy.recording.selection import writes_of
 from polyarch.diagnosis.oracle.aims import Call
 from polyarch.diagnosis.oracle.call_records import CallResult, Calls, Gap, RequestCalls, Struck
 from polyarch.diagnosis.outages.joining import NOTHING_APPLIES, joined, joined_calls

@@ -5,11 +5,11 @@ from unittest import mock
 
 import pytest
 
+from polyarch.diagnosis.copy.copy import Source
+from polyarch.diagnosis.copy.recording.recorder import Recorder
 from polyarch.diagnosis.engine import journey_copies
 from polyarch.diagnosis.engine.copies import Share
 from polyarch.diagnosis.engine.scope import Scope
-from polyarch.diagnosis.lab.journey_lab import Source
-from polyarch.diagnosis.lab.journeys.watching import Watcher
 
 
 @pytest.mark.parametrize(
@@ -26,18 +26,16 @@ def test_real_hosts_and_invariants_keep_a_system_alone(monkeypatch, outside, inv
 
 
 @pytest.mark.parametrize(("way_out", "is_shared"), [("", True), ("it runs without namespaces", False)])
-def test_a_sandbox_with_a_way_out_is_not_shared(monkeypatch, way_out, is_shared):
-    monkeypatch.setattr(journey_copies, "way_out", lambda _: way_out)
+def test_a_sandbox_with_a_way_out_is_not_shared(way_out, is_shared):
     share = mock.Mock(number=0)
-    journey_copies.lead(mock.MagicMock(), share)
+    journey_copies.lead(mock.MagicMock(way_out=way_out), share)
     assert (share.say.called, share.stay_alone.called) == (is_shared, not is_shared)
 
 
 @pytest.mark.parametrize(("was_bypassed", "offered"), [(False, {"POST /pay"}), (True, set())])
-def test_tests_that_write_past_the_application_keep_all_in_the_first_copy(monkeypatch, was_bypassed, offered):
-    monkeypatch.setattr(journey_copies, "way_out", lambda _: "")
-    lab, share = mock.MagicMock(), Share()
-    lab.watcher = watcher = Watcher(mock.MagicMock(skipped=0.0, poll_interval=0.0), None)
+def test_tests_that_write_past_the_application_keep_all_in_the_first_copy(was_bypassed, offered):
+    lab, share = mock.MagicMock(way_out=""), Share()
+    lab.recorder = watcher = Recorder(mock.MagicMock())
     journey_copies.lead(lab, share)
     if was_bypassed:
         asyncio.run(watcher.between_steps())

@@ -2,7 +2,7 @@
 
 import pytest
 
-from polyarch.diagnosis.lab.stores import loss_of
+from polyarch.diagnosis.copy.observing.stores import loss_of
 from polyarch.own_systems.products.product import Contents
 
 

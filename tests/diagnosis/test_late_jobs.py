@@ -9,10 +9,10 @@ from msgspec.structs import replace
 from test_between_services import CONTEXT, JOB, label, seen, usual
 
 from polyarch.diagnosis.checks.writes.kinds import late_jobs
+from polyarch.diagnosis.copy.scenario import Sample
 from polyarch.diagnosis.engine.experiment import Finished, NotApplicable
 from polyarch.diagnosis.engine.steps import Confirm, Doubt
 from polyarch.diagnosis.findings.record import Finding
-from polyarch.diagnosis.lab.steps import Reference
 from polyarch.diagnosis.oracle.checkers import overtaking
 from polyarch.diagnosis.oracle.usual.requests import Usual
 from polyarch.own_systems.instruments.feeds.feed import WAITING, Change
@@ -55,7 +55,7 @@ def examine(monkeypatch):
                     said.append(step.gaps[0].reason.rpartition(": ")[2])
                     continue
                 result = waiting.pop(0)
-                assert isinstance(step, Reference) == (result is None or isinstance(result, Usual))
+                assert isinstance(step, Sample) == (result is None or isinstance(result, Usual))
                 if isinstance(step, Confirm):
                     result = drive(step.judge(result))
                     said.extend([result.cause] if result else ["unconfirmed"] * bool(step.otherwise))
@@ -135,16 +135,6 @@ def test_other_rows_and_tables_do_not_stand_for_the_contested_one():
     places = overtaking.places_of_the_next_job(IN_ORDER.samples[0], LONGER)
     attempt = (Change("db", "attempts", "row", "9", None, "{}"),)
     assert overtaking.lacks_the_next_job(places, held(RED), held(RED, attempt))
-
-
-def test_a_job_that_is_delayed_gets_patience(monkeypatch):
-    job, pair = usual(*JOB, changes=RED), mock.Mock()
-    pair.first.usual, pair.sent = job, [SimpleNamespace(request=pair.first)]
-    monkeypatch.setattr(late_jobs, "points_of", lambda *_, **__: job.writes[1:2])
-    steps = late_jobs._overtake(SimpleNamespace(scope=SimpleNamespace(parts=())), pair)
-    next(steps)
-    patience = steps.send(IN_ORDER).patience
-    assert [patience(ending) > 0 for ending in (held(RED), held(BLUE, QUEUED), held(BLUE))] == [1, 1, 0]
 
 
 @pytest.mark.parametrize(

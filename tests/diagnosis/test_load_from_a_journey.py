@@ -8,7 +8,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from polyarch.core import Done
-from polyarch.diagnosis.lab.load.from_a_journey import adopt_the_journey, rehearse, with_unique
+from polyarch.diagnosis.outages.load.from_a_journey import adopt_the_journey, rehearse, with_unique
 from polyarch.own_systems.requests.job import Requests
 
 STEPS = [

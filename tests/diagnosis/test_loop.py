@@ -13,11 +13,11 @@ from paper_system import PaperSystem
 from polyarch.diagnosis.checks.writes.calls.pairs import twice
 from polyarch.diagnosis.checks.writes.kind import Inquiry, all_kinds
 from polyarch.diagnosis.checks.writes.kinds import faults, races, repeats
+from polyarch.diagnosis.copy.scenario import Run, Trace
 from polyarch.diagnosis.engine import driver
 from polyarch.diagnosis.engine.experiment import Finished
 from polyarch.diagnosis.engine.ledger import not_fully_tested
 from polyarch.diagnosis.engine.steps import Confirm
-from polyarch.diagnosis.lab.steps import Observe
 from polyarch.diagnosis.oracle.observation import Observation
 from polyarch.report.own_system.writes import kinds_sentences
 
@@ -45,7 +45,7 @@ def kind_with(steps):
 def test_a_sound_write_is_cleared_and_its_undisturbed_runs_are_shared():
     system = shown().test()
     assert system.row(PAY) == "ok ok ok ok"
-    assert system.plans.count(twice(system.journey.shown[0])) == 2  # a retry needs two samples
+    assert system.scenarios.count(twice(system.journey.shown[0])) == 2  # a retry needs two samples
     assert kinds_sentences(system.record) == [
         "Experiments made: lost replies, refusals, retries, repeats, races."
     ]
@@ -63,44 +63,43 @@ def test_the_time_limit_ends_an_inquiry_and_leaves_the_run_undecided():
     system = shown().plan()
     system.engine.deadline = 0.0
     system.run()
-    assert (system.plans, system.row(PAY)) == ([], UNKNOWN)
+    assert (system.scenarios, system.row(PAY)) == ([], UNKNOWN)
     assert "the time limit was reached" in system.record.calls.gaps[0].reason
     assert [*system.results._why_cut_short()] == [f"the time limit left {PAY} without any experiment"]
 
 
 def test_a_service_that_the_seal_keeps_down_leaves_the_run_undecided():
     system = shown().test()
-    system.visitor.stopped.stranded = "web did not start again"
+    system.observer.stopped.stranded = "web did not start again"
     assert [*system.results._why_cut_short()] == ["web did not start again"]
 
 
 def test_a_page_that_meets_the_seal_is_not_blamed_on_the_experiment():
     system = shown(lambda *_: None)
     page = system.show("GET /rates")
-    system.serve, system.visitor.stopped_gap.return_value = lambda *_: 500, "it was kept from a host"
-    assert asyncio.run(system.origin._go_on(system, Observation(), [], [page])) == Observation()
+    system.serve, system.observer.stopped_gap = lambda *_: 500, mock.AsyncMock(return_value="it was kept out")
+    assert system.go_on([page]) == Observation()
 
 
 def test_a_wait_that_the_time_limit_cuts_short_gives_neither_a_finding_nor_an_ok(monkeypatch):
     monkeypatch.setattr(driver, "time", mock.Mock(monotonic=(clock := mock.Mock(return_value=0.0))))
     system = shown(lambda system, *_: [system.write(table, cents=7) for table in "ab"])
-    observe = system.origin.stage.observe
+    perform = system.copy.sender.perform
 
-    async def slowly(*arguments):
-        seen = await observe(*arguments)
-        if len(system.plans) > 2:  # the fault, its control, and now its repetition
+    async def slowly(scenario, **options):
+        if len(system.scenarios) == 2:  # the fault, its control, and now its repetition
             clock.return_value = 100.0
-        arguments[-1](seen)
-        return seen
+            system.copy.settler.deadline = 0.0
+        return await perform(scenario, **options)
 
-    system.origin.stage.observe = slowly
+    system.copy.sender.perform = slowly
     system.plan().engine.deadline = 1.0
-    assert (system.run().row(PAY), len(system.plans)) == (UNKNOWN, 3)
+    assert (system.run().row(PAY), len(system.scenarios)) == (UNKNOWN, 3)
 
 
 def test_a_kind_that_forgets_its_judgement_clears_nothing():
     def steps(write):
-        yield from Observe(twice(write))
+        yield from Run(twice(write))
 
     assert shown().test(*all_kinds(), kind_with(steps)).row(PAY) == "open ok ok ok"
 
@@ -110,8 +109,8 @@ def test_a_kind_that_overlooks_a_flawed_observation_clears_nothing(flaw):
     system = shown()
 
     def steps(write):
-        with mock.patch.object(system.lab.runner, "perform", return_value=replace(write.seen, **flaw)):
-            yield from Observe(twice(write))
+        with mock.patch.object(system.copy, "run", return_value=Trace(replace(write.seen, **flaw))):
+            yield from Run(twice(write))
         return Finished()
 
     assert system.test(*all_kinds(), kind_with(steps)).row(PAY) == "open ok ok ok"
@@ -138,17 +137,17 @@ def test_a_wrong_result_that_does_not_repeat_stays_open():
 
 def test_nothing_is_sent_after_a_failed_rewind():
     system = shown()
-    system.visitor.changes.rewind = mock.AsyncMock(return_value={"db": "a table was dropped"})
-    assert (system.test().row(PAY), system.plans) == (UNKNOWN, [])
+    system.observer.changes.rewind = mock.AsyncMock(return_value={"db": "a table was dropped"})
+    assert (system.test().row(PAY), system.scenarios) == (UNKNOWN, [])
 
 
 def test_an_unsafe_request_is_sent_neither_in_a_plan_nor_on_the_way():
     system = shown()
     write, system.serve = system.journey.shown[0], mock.Mock(return_value=200)
     write.is_unsafe = True
-    asyncio.run(system.origin.repeat(system, write))
+    asyncio.run(system.copy.sender.repeat(write))
     with pytest.raises(AssertionError, match="must not be sent again"):
-        asyncio.run(system.origin.observe(system, twice(write)))
+        asyncio.run(system.copy.run(twice(write)))
     assert not system.serve.called
 
 
@@ -195,7 +194,7 @@ def test_a_request_that_stays_refused_has_tested_nothing():
 
 
 @pytest.mark.parametrize("wedging", ["e", "f"])
-def test_a_fault_that_shares_its_control_is_still_blamed_for_a_wedge(wedging):
+def test_the_fault_that_wedges_a_system_is_blamed(wedging):
     def serve(system, path, fields):
         if system.memory:
             return 503
@@ -210,7 +209,7 @@ def test_a_fault_that_shares_its_control_is_still_blamed_for_a_wedge(wedging):
 
     record = shown(serve).test(faults.KIND).record
     [finding] = record.findings
-    assert any("it stops working after a failed call" in gap.reason for gap in record.calls.gaps)
+    assert any("stops working after a failed call" in gap.reason for gap in record.calls.gaps)
     assert (finding.kind, finding.call) == ("stuck", f"{PAY}: web>db INSERT INTO {wedging}")
 
 
@@ -265,7 +264,7 @@ def test_a_wrong_substitute_does_not_make_a_later_step_fail():
     system = PaperSystem(serve)
     later = [system.show("GET /form"), system.show("POST /save", {"csrf": "valid-token"})]
     system.memory["shown"] = "something-else"
-    assert asyncio.run(system.origin._go_on(system, Observation(), [], later)).pages[1].status == 200
+    assert system.go_on(later).pages[1].status == 200
 
 
 def test_a_quick_run_ends_a_request_between_a_file_and_its_row():

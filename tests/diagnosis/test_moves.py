@@ -11,17 +11,12 @@ from paper_moves import PaperMoves
 
 import polyarch as pa
 from polyarch.core import Request, Response
-from polyarch.diagnosis.checks.architectures import plays
 from polyarch.diagnosis.checks.architectures.crossing import Crossed
 from polyarch.diagnosis.checks.architectures.http_caching import Reuse, reuse_of
 from polyarch.diagnosis.checks.architectures.move import all_moves
-from polyarch.diagnosis.engine.queue import Engine
+from polyarch.diagnosis.copy.observing.visible import page_of, with_embedded_json
 from polyarch.diagnosis.findings.baseline_of_rows import beside, is_ruled_out
 from polyarch.diagnosis.findings.record import Diagnosis
-from polyarch.diagnosis.lab.instances import steps
-from polyarch.diagnosis.lab.journeys.visible import page_of, with_embedded_json
-from polyarch.diagnosis.oracle.aims import Call
-from polyarch.diagnosis.oracle.observation import Timed
 from polyarch.experiment.errors import BadUse
 from polyarch.own_systems.instruments.feeds.feed import Change
 from polyarch.own_systems.journeys.recording.substitutes import substitutes
@@ -179,8 +174,8 @@ def test_timers():
 @pytest.mark.parametrize(("rows", "found"), [(3, []), (6, [("both-start",)])])
 def test_both_may_fill_an_empty_database(rows, found):
     paper = PaperMoves(notes, "GET /note")
-    paper.known.beginning = steps.Beginning({("db", "plans"): 3})
-    paper.together = steps.Beginning({("db", "plans"): rows})
+    paper.known.beginning = {("db", "plans"): 3}
+    paper.together = {("db", "plans"): rows}
     assert causes(paper.verdict("replicas")) == found
 
 
@@ -374,33 +369,3 @@ def test_the_check_in_the_guide_to_the_architecture_works(monkeypatch, handle, w
     exec(guide.partition("## Adding a check")[2].split("```")[1].removeprefix("python"), names := {})
     monkeypatch.setitem(all_moves(), "restarts", names["MOVE"])
     assert PaperMoves(handle, "POST /note", "GET /note").verdict("restarts").record.works == works
-
-
-class Timeline(PaperMoves):
-    """Each step takes a tenth of a second.  The first is followed by a row after some delay."""
-
-    now, due, delay = 0.0, None, None
-
-    def answer(self, step, response):
-        return replace(super().answer(step, response), seconds=0.1)
-
-    def send(self, order):
-        outcome, began = super().send(order), self.now
-        self.now += 0.1 + order.patience(outcome.seen)
-        if order.step.at == 0 and self.delay:
-            self.due = began + 0.1 + self.delay
-        if self.due is None or self.due > self.now:
-            return outcome
-        at, self.due = self.due - began, None
-        late = Timed(Call(order.step.name, "web", "db", "INSERT INTO mails"), at, at)
-        return outcome._replace(seen=replace(outcome.seen, calls=(late,)))
-
-
-@pytest.mark.parametrize("delay", [None, 0.05, 0.25, 0.55, 0.85, 1.45, 2.1])
-def test_only_a_system_with_late_work_gets_a_wait_after_each_kind_of_write(delay):
-    paper = Timeline(lambda request: request.rows.append(request.line), *(f"POST /{n}" for n in "abcdefghij"))
-    known, paper.now, paper.delay = paper.known, 0.0, delay
-    known.runs, known.wait, known.seems_prompt = [], 2.2, True
-    Engine().follow(paper, plays.learn(known))
-    assert [step.at for step in known.steps if known.late_writes(step)] == ([0] if delay else [])
-    assert (paper.now > 10 * known.wait) == bool(delay)

@@ -54,8 +54,8 @@ def test_only_a_kind_that_works_once_costs_a_restart(monkeypatch, works_again):
     monkeypatch.setattr(measuring, "_lock", lambda *_: None)
     monkeypatch.setattr(measuring, "_on_one_core", lambda *_: {})
     examination = mock.Mock()
-    examination.known.steps, examination.trial.perform = [], lambda samples: samples
-    examination.subject.wait.return_value = {}
+    examination.known.steps, examination.subject.sandbox.used = [], {}
+    examination.subject.wait = lambda result: result
     measured = measuring.measure(examination)
     assert measured.costs == {"GET /": page, "POST /login": login}
     assert measured.cold == ([] if works_again else ["POST /login"])

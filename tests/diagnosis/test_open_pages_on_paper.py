@@ -64,4 +64,4 @@ def test_a_heartbeat_neither_stands_for_a_message_nor_is_missed(nearby, across, 
     def answer(listen):
         return (nearby, across)[listen.write.instance] if listen.write else idle
 
-    assert result_of(_is_missed(None, None, None, 0, 1), answer) == is_missed
+    assert result_of(_is_missed(None, None, 0, 1), answer) == is_missed

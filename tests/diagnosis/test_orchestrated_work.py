@@ -8,7 +8,8 @@ import pytest
 from msgspec.structs import replace
 from paper_system import PaperSystem
 
-from polyarch.diagnosis.lab.journeys.controls import Controls
+from polyarch.diagnosis.copy.controls import Controls
+from polyarch.diagnosis.copy.scenario import Trace
 from polyarch.diagnosis.oracle.aims import Aim, Call
 from polyarch.diagnosis.oracle.checkers.accounting import account
 from polyarch.diagnosis.oracle.checkers.sagas import has_turned_back, passes_jobs_on
@@ -107,20 +108,20 @@ def test_an_orchestrator_shows_its_work_by_passing_each_job_on(end, hidden):
 @pytest.mark.parametrize(("table", "is_stubborn"), [("endings", False), ("views", True)])
 def test_a_page_that_was_polled_while_its_server_ended_a_saga(table, is_stubborn):
     system = PaperSystem(lambda *_: None)
-    system.visitor.context = CONTEXT
+    system.observer.context = CONTEXT
     write, page = system.show("POST /"), system.show("GET /state")
     write.note(replace(PAID, changes=PAID.changes[:1]))
     ending = Timed(Call(page.name, "web", "db", f"INSERT INTO {table}"), 0.0, 0.0)
     page.note(replace(page.seen, calls=(ending,), changes=(row(table, cents=700),)))
     idle = replace(page.seen, calls=(), changes=())
 
-    async def attempt(x, plan, patience):
-        return PAID if plan.sent[0].request is write else idle
+    async def attempt(scenario):
+        return Trace(PAID if scenario.first is write else idle)
 
-    system.origin.attempt = attempt
-    system.origin.rewind = system.visitor.rewind
-    controls = Controls(system.origin, system.journey.shown, (), has_workers=True)
-    assert [asyncio.run(controls.is_steady(system, step)) for step in (page, write)] == [
+    system.copy.health.attempt = attempt
+    system.observer.subject.workers = ["worker"]
+    controls = Controls(system.copy.health, system.journey.shown)
+    assert [asyncio.run(controls.is_steady(step)) for step in (page, write)] == [
         not is_stubborn,
         True,
     ]

@@ -6,8 +6,8 @@ import pytest
 from msgspec.structs import replace
 
 from polyarch.core import Response
-from polyarch.diagnosis.lab.journeys import visible
-from polyarch.diagnosis.lab.journeys.visible import page_of
+from polyarch.diagnosis.copy.observing import visible
+from polyarch.diagnosis.copy.observing.visible import page_of
 from polyarch.diagnosis.oracle.checkers.pages import Readings, is_stale, page_difference, page_differences
 from polyarch.diagnosis.oracle.observation import Observation, Page
 

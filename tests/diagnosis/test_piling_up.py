@@ -3,7 +3,7 @@
 import asyncio
 from types import SimpleNamespace
 
-from polyarch.diagnosis.lab.load import users
+from polyarch.diagnosis.outages.load import users
 
 
 def test_the_earlier_steps_of_a_backlog_do_not_overload_the_healthy_parts(monkeypatch):

@@ -2,8 +2,8 @@
 
 import asyncio
 
+from polyarch.diagnosis.copy.project_lock import turn
 from polyarch.diagnosis.engine.copies import shared
-from polyarch.diagnosis.lab.project_lock import turn
 
 
 def test_the_commands_of_copies_never_overlap(tmp_path):

@@ -6,7 +6,7 @@ import pytest
 
 from polyarch.diagnosis.checks.writes.calls.pairs import Pair
 from polyarch.diagnosis.checks.writes.calls.stories import race_story
-from polyarch.diagnosis.lab.runner.plans import Sent
+from polyarch.diagnosis.copy.scenario import Send
 from polyarch.diagnosis.oracle.aims import RACE, SQLITE, Aim, Call
 from polyarch.diagnosis.oracle.observation import Observation, Timed
 
@@ -29,5 +29,5 @@ def test_the_story_follows_the_experiment(meanwhile, table, resumed):
         overlapped=1,
         answers=(SimpleNamespace(status="201"),) * 2,
     )
-    story = race_story(Pair(request, Sent(request)), seen)
+    story = race_story(Pair(request, Send(request)), seen)
     assert [one.call.name for one in story] == [meanwhile.name, resumed.name]

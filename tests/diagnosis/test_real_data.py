@@ -8,9 +8,9 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 import polyarch as pa
-from polyarch.diagnosis.lab.journeys.playing import Playing
-from polyarch.diagnosis.lab.journeys.safety import lift_the_seal, protect_real_data
-from polyarch.diagnosis.lab.runner.stopped import StoppedCalls
+from polyarch.diagnosis.copy.observing.stopped import StoppedCalls
+from polyarch.diagnosis.copy.recording.playing import Playing
+from polyarch.diagnosis.copy.recording.safety import lift_the_seal, protect_real_data
 from polyarch.diagnosis.oracle.aims import Call
 from polyarch.diagnosis.oracle.observation import Answer, Observation, Timed
 from polyarch.experiment.settings import resolve
@@ -43,8 +43,8 @@ def protected(box, shared=()):
     visitor.stores.ignored = []
     visitor.changes.shared, visitor.context.feeds = shared, ("db",)
     seen = Observation(changes=(Change("db", "orders", "row", "1", None, "{}"),))
-    write = Mock(seen=seen, route=Mock(visitor=visitor), is_unsafe=False, is_read=False, untested="")
-    asyncio.run(protect_real_data(Mock(visitor=visitor, shown=[write])))
+    write = Mock(seen=seen, route=Mock(observer=visitor), is_unsafe=False, is_read=False, untested="")
+    asyncio.run(protect_real_data(Mock(observer=visitor, shown=[write])))
     return write, visitor.subject.operations.seal.called
 
 
@@ -55,7 +55,7 @@ def test_a_write_is_repeated_behind_the_seal_unless_it_is_resent(resend):
 
 
 def test_the_seal_stays_for_processes_that_may_be_waiting_to_migrate(monkeypatch):
-    monkeypatch.setattr("polyarch.diagnosis.lab.journeys.safety._RETRY_SECONDS", 0)
+    monkeypatch.setattr("polyarch.diagnosis.copy.recording.safety.SEALED_RETRY", 0)
     box = sandbox(outside=OUTSIDE)
     box.outside_hosts = AsyncMock(
         side_effect=[
@@ -68,7 +68,7 @@ def test_the_seal_stays_for_processes_that_may_be_waiting_to_migrate(monkeypatch
     programs["spare-1"] = Mock(running=False)
     connections = AsyncMock(return_value=[Mock(source="worker-0")])
     subject = Mock(sandbox=box, operations=AsyncMock(), programs=programs, connections=connections)
-    asyncio.run(lift_the_seal(subject, print))
+    asyncio.run(lift_the_seal(subject))
     subject.operations.unseal.assert_called_once_with(["web-0", "worker-0"])
 
 
@@ -88,7 +88,7 @@ def test_a_page_that_needs_a_sealed_host_is_no_evidence_of_harm(callee, ignored)
     call = Timed(Call("GET /rates", "web", callee, "GET rates"), 0.1, 0.2)
     seen = Observation(answers=(Answer("GET /rates", "accepted", "200", 0.3),), calls=(call,))
     page = Mock(seen=seen, is_read=True, untested="")
-    asyncio.run(protect_real_data(Mock(visitor=visitor, shown=[page])))
+    asyncio.run(protect_real_data(Mock(observer=visitor, shown=[page])))
     assert bool(page.untested) == (callee == "ledger.test" and not ignored)
 
 
@@ -99,9 +99,9 @@ def test_a_write_to_shared_data_is_not_sent_again():
 
 @pytest.mark.parametrize(("fields", "reason"), LEAKY)
 def test_a_saved_journey_is_not_played_where_programs_can_pass_the_wires(fields, reason, tmp_path):
-    watcher = Mock(doors={})
-    watcher.visitor.subject = Mock(sandbox=sandbox(**fields), job=Mock(secrets={}))
-    playing = Playing(watcher, 0, print)
+    watcher = Mock(client=Mock(doors={}))
+    watcher.subject = Mock(question=Mock(seed=0), sandbox=sandbox(**fields), job=Mock(secrets={}))
+    playing = Playing(watcher)
     asyncio.run(playing.journey(Script(steps=(step_of({"ask": "POST /orders"}, set(), tmp_path),))))
     assert reason in playing.problems()["POST /orders"]
     assert not watcher.played.called

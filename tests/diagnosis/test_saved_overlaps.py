@@ -17,7 +17,7 @@ import polyarch as pa
 from polyarch.diagnosis.checks.writes.calls.overlaps import Raced, alone, serial_orders
 from polyarch.diagnosis.checks.writes.calls.pairs import Pair
 from polyarch.diagnosis.checks.writes.results import Results
-from polyarch.diagnosis.lab.runner.plans import Sent
+from polyarch.diagnosis.copy.scenario import Send
 from polyarch.diagnosis.oracle.call_records import Calls
 from polyarch.diagnosis.oracle.checkers.races import judge_race, unsteady_work
 from polyarch.diagnosis.oracle.checkers.repeats import judge_repeat, work_done_again
@@ -112,7 +112,7 @@ def renew(file):
             for pair, seen in loop.notes.of(Raced)
         ]
         repeated = [
-            (one.samples, follow(serial_orders(Pair(one, Sent(one)), 2))[0].samples, one.text)
+            (one.samples, follow(serial_orders(Pair(one, Send(one)), 2))[0].samples, one.text)
             for one in loop.notes.writes
         ]
         found = Saved(results.copy.observer.context, raced, repeated)

@@ -100,7 +100,7 @@ def test_a_further_mail_counts_only_if_it_repeats(surplus, causes):
     def serve(system, path, fields):
         late = surplus.pop() if system.aims and surplus else 0
         for number in range(1, 2 + late):
-            system.calls.append(Timed(Call(system.name, "web", "post", MAIL, number), 0, 0))
+            system.calls.append(Timed(Call("", "web", "post", MAIL, number), 0, 0))
         return system.write("letters", **fields)
 
     system = PaperSystem(serve)
@@ -172,7 +172,7 @@ def test_code_may_lie_above_the_compose_file(tmp_path):
 def test_a_doubt_never_offers_to_ignore_what_a_page_shows(page, is_offered):
     def serve(system, path, fields):
         if path == "/reads":
-            system.calls.append(Timed(Call(system.name, "web", "db", "SELECT FROM letters", 1), 0, 0))
+            system.calls.append(Timed(Call("", "web", "db", "SELECT FROM letters", 1), 0, 0))
         if path != "/letters":
             return {"letters": system.table("letters") if path == "/shows" else []}
         system.write("letters", "1", state="new", **fields)
@@ -205,8 +205,8 @@ def test_a_conflict_between_one_persons_requests_is_a_warning_if_the_retry_works
         before = dict(system.rows)
         system.write("drafts", "1", **{**system.rows["drafts", "1"], path[1:]: "set"})
         system.write("drafts", "2", **{**system.rows["drafts", "2"], path[1:]: "set"})
-        plan = system.plans[-1] if system.plans else None
-        if plan is None or not plan.aims or plan.sent[0] == plan.sent[1]:
+        plan = system.scenarios[-1] if system.scenarios else None
+        if plan is None or not plan.aims or plan.requests[0] is plan.requests[1]:
             return {}
         if system.calls[-1].struck or system.calls[-2].struck or (is_wedged and not system.aims):
             system.rows = before

@@ -7,9 +7,9 @@ import struct
 import pytest
 from paper_system import PaperSystem
 
+from polyarch.diagnosis.copy.observing.wire_log import calls_in
+from polyarch.diagnosis.copy.recording.selection import writes_of
 from polyarch.diagnosis.engine.scope import Scope
-from polyarch.diagnosis.lab.journeys.selection import writes_of
-from polyarch.diagnosis.lab.runner.wire_log import calls_in
 from polyarch.diagnosis.oracle.aims import Call
 from polyarch.diagnosis.oracle.observation import Observation
 from polyarch.diagnosis.oracle.usual.statements import numbered_like, statement_of

@@ -13,10 +13,10 @@ from polyarch.core import Request, Response
 from polyarch.diagnosis.checks.upgrades.forms import without_fields
 from polyarch.diagnosis.checks.upgrades.references import value_of
 from polyarch.diagnosis.checks.upgrades.stages import rows_of
+from polyarch.diagnosis.copy import versions
+from polyarch.diagnosis.copy.observing.changes import Changes
+from polyarch.diagnosis.copy.scenario import Restore, Unreadable
 from polyarch.diagnosis.engine.ledger import Ledger
-from polyarch.diagnosis.lab.instances.steps import Restore
-from polyarch.diagnosis.lab.instances.version_stage import VersionStage
-from polyarch.diagnosis.lab.runner.changes import Changes, Unreadable
 from polyarch.own_systems.journeys.recording.substitutes import with_substitutes
 from polyarch.own_systems.products.catalogue.mongodb.feed import MongoDb
 from polyarch.own_systems.products.feeds.sql import Sql, Table
@@ -560,11 +560,14 @@ def test_a_task_that_creates_its_tables_again_is_asked_about(monkeypatch):
 )
 def test_the_old_version_gets_its_own_cookie_back(cookies, sent):
     stage = SimpleNamespace(
-        subject=SimpleNamespace(description=SimpleNamespace(old_tree="old")), tokens=set()
+        subject=SimpleNamespace(description=SimpleNamespace(old_tree="old")), varying=set()
     )
     shown, answer = (Response(200, cookies=tuple(own)) for own in (["forum=aaaaaaaa; Path=/"], cookies))
     request = Request("GET", "/", headers={"cookie": "forum=aaaaaaaa"})
-    assert with_substitutes(request, VersionStage.substitutes(stage, shown, answer)).headers["cookie"] == sent
+    assert (
+        with_substitutes(request, versions.Versions._new_tokens(stage, shown, answer)).headers["cookie"]
+        == sent
+    )
 
 
 def only_added_and_migrated(migration):

@@ -11,8 +11,8 @@ import pytest
 from msgspec.structs import replace
 
 from polyarch.core import Response
-from polyarch.diagnosis.lab.journeys import watching
-from polyarch.diagnosis.lab.journeys.selection import writes_of
+from polyarch.diagnosis.copy.recording import recorder as watching
+from polyarch.diagnosis.copy.recording.selection import writes_of
 from polyarch.diagnosis.oracle.aims import Call
 from polyarch.diagnosis.oracle.checkers.accounting import account
 from polyarch.diagnosis.oracle.checkers.work import judge
@@ -187,12 +187,13 @@ def test_a_timer_has_not_heard_of_any_request(caller, polled, is_a_timer):
 )
 def test_a_write_that_cannot_be_tested_says_why(monkeypatch, method, rows, reason):
     monkeypatch.setattr(watching, "MOST_CHANGES", 3)
-    visitor = MagicMock(context=Context(), watch=AsyncMock(), fetch=AsyncMock(return_value=False))
-    visitor.skipped = visitor.poll_interval = 0.0
-    visitor.subject.operations, visitor.calls.return_value = AsyncMock(), ()
-    visitor.changes.read = AsyncMock(side_effect=[[], [row("notes", number) for number in range(rows)]])
-    visitor.stopped_gap = AsyncMock(return_value="")
-    watcher = watching.Watcher(visitor, None)
+    observer = MagicMock(context=Context(), watch=AsyncMock(), look=AsyncMock(), ahead=0.0)
+    observer.calls.return_value = ()
+    observer.changes.read = AsyncMock(side_effect=[[], [row("notes", number) for number in range(rows)]])
+    observer.stopped_gap = AsyncMock(return_value="")
+    restorer = AsyncMock(observer=observer)
+    restorer.sender.settler.poll_interval = 0.0
+    watcher = watching.Recorder(restorer)
 
     async def show():
         async with watcher.relayed(Exchange(method, "/notes", {}, b"", Response(200))):

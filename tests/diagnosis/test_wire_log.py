@@ -1,6 +1,6 @@
 """The times of calls can be compared with that of the answer."""
 
-from polyarch.diagnosis.lab.runner.wire_log import calls_in
+from polyarch.diagnosis.copy.observing.wire_log import calls_in
 from polyarch.runtimes.links.call_faults import Message, Point
 
 

@@ -6,9 +6,9 @@ import pytest
 
 from polyarch.core import Response
 from polyarch.core.redaction import redacted, redacted_log, remember_typed, spare, without_secrets
+from polyarch.diagnosis.copy.paths import without_ids
 from polyarch.diagnosis.findings.record import Finding, Location
 from polyarch.diagnosis.findings.request_names import is_called, is_listed
-from polyarch.diagnosis.lab.journeys.shown import _without_ids
 from polyarch.diagnosis.oracle.checkers.wording import ignore_entry, name_of
 from polyarch.diagnosis.oracle.usual.facts import Kind, Place
 from polyarch.own_systems.description.fingerprints import fingerprints
@@ -77,7 +77,7 @@ def test_no_judgement_depends_on_it():
     remember_typed(["sunflower", "error", "refund"])
     assert fingerprints(system) == before
     assert shape_of(Response(200, b"An error has occurred")).trouble == "An error has occurred"
-    assert is_listed(f"POST {_without_ids('/orders/refund')}", ["POST /orders/refund"])
+    assert is_listed(f"POST {without_ids('/orders/refund')}", ["POST /orders/refund"])
 
 
 @pytest.mark.parametrize("password", WEAK)
@@ -90,7 +90,7 @@ def test_stored_names_are_recognised(password):
 
 
 def test_a_stored_name_with_random_letters_is_recognised():
-    assert is_called(f"POST {_without_ids('/hooks/qzjxkvbwpfmhdtrn')}", "POST /hooks/qzjxkvbwpfmhdtrn")
+    assert is_called(f"POST {without_ids('/hooks/qzjxkvbwpfmhdtrn')}", "POST /hooks/qzjxkvbwpfmhdtrn")
 
 
 def test_the_output_of_the_tests_is_masked(tmp_path):

@@ -22,9 +22,9 @@ from polyarch.diagnosis.checks.writes.calls.rows import changed_rows
 from polyarch.diagnosis.checks.writes.kinds import races
 from polyarch.diagnosis.checks.writes.notes import Notes
 from polyarch.diagnosis.checks.writes.results import _distinct
+from polyarch.diagnosis.copy.scenario import Send
 from polyarch.diagnosis.engine.scope import Scope
 from polyarch.diagnosis.findings.record import ChangedRow, Diagnosis, Location, Reached
-from polyarch.diagnosis.lab.runner.plans import Sent
 from polyarch.diagnosis.oracle.call_records import Gap
 from polyarch.diagnosis.oracle.call_records import Tested as Counted
 from polyarch.diagnosis.oracle.usual.facts import facts_of
@@ -304,7 +304,7 @@ def undecided(*pairs):
     notes, gaps = Notes(scope=Scope(), writes=writes), []
     for first, second in pairs:
         gaps += overlaps.undecided(
-            notes, Pair(requests[first], Sent(requests[second])), "a wrong result did not repeat"
+            notes, Pair(requests[first], Send(requests[second])), "a wrong result did not repeat"
         )
     return replace(CLEAN, calls=CLEAN.calls.with_gaps(gaps))
 

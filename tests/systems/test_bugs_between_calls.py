@@ -23,9 +23,7 @@ BUGS = json.loads((PROJECT / "bugs.json").read_text())
 @pytest.fixture(autouse=True)
 def _no_slow_workers(monkeypatch):
     """These programs have no backoffs or timers to wait for.  The benchmark keeps the usual patience."""
-    monkeypatch.setattr("polyarch.diagnosis.checks.writes.calls.strikes._PATIENT", 1.0)
-    monkeypatch.setattr("polyarch.diagnosis.lab.runner.learning._WORKERS", 0.5)
-    monkeypatch.setattr("polyarch.diagnosis.lab.runner.recovery.RECOVERY", 5.0)
+    monkeypatch.setattr("polyarch.diagnosis.outages.runner.learning._WORKERS", 0.5)
 
 
 @pytest.fixture

@@ -24,7 +24,7 @@ MARIADB = [
 
 @pytest.fixture(autouse=True)
 def impatience(monkeypatch):
-    monkeypatch.setattr(failover, "PATIENCE", 2.0)
+    monkeypatch.setattr(failover, "ALLOWANCE", 2.0)
 
 
 def configure(project, image, **variables):

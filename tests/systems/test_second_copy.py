@@ -9,8 +9,8 @@ import pytest
 
 import polyarch as pa
 from polyarch.diagnosis.checks.writes.kinds import faults
+from polyarch.diagnosis.copy.scenario import Unreadable
 from polyarch.diagnosis.engine.copies import Share
-from polyarch.diagnosis.lab.runner.changes import Unreadable
 from polyarch.own_systems.description.outside import OutsideHost
 
 pytestmark = [pytest.mark.systems, pytest.mark.usefixtures("namespaces")]

@@ -19,11 +19,11 @@ from polyarch.core import Failure
 from polyarch.core.control import Experimenter
 from polyarch.core.limits import COMPOSE
 from polyarch.core.redaction import is_secret
-from polyarch.diagnosis.lab.journey_lab import Source, fresh_copy
-from polyarch.diagnosis.lab.journeys.safety import SEND_AGAIN, why_kept_back
-from polyarch.diagnosis.lab.load.first_aid import MIGRATE
-from polyarch.diagnosis.lab.load.from_a_journey import Rehearsed, rehearse, with_unique
-from polyarch.diagnosis.lab.load.users import Scripted
+from polyarch.diagnosis.copy.copy import Source, fresh_copy
+from polyarch.diagnosis.copy.recording.safety import SEND_AGAIN, why_kept_back
+from polyarch.diagnosis.outages.load.first_aid import MIGRATE
+from polyarch.diagnosis.outages.load.from_a_journey import Rehearsed, rehearse, with_unique
+from polyarch.diagnosis.outages.load.users import Scripted
 from polyarch.experiment.results import outputs
 from polyarch.experiment.results.files import refuse_foreign, write_file
 from polyarch.experiment.settings import resolve
@@ -216,7 +216,7 @@ class _Drafter:
                     return None
                 copy.playing.player.setup.values |= secrets
                 copy.show()
-                places, ignored = copy.subject.wait(sandbox.outside_hosts), copy.visitor.stores.ignored
+                places, ignored = copy.subject.wait(sandbox.outside_hosts), copy.observer.stores.ignored
                 stopped = about_the_seal([place for place in places if place.name not in ignored])
         except SessionError as error:
             if not is_about_the_seal(str(error)):

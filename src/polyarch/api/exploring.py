@@ -11,13 +11,14 @@ from msgspec.structs import replace
 
 from polyarch.api.showing import Browse, Showing
 from polyarch.core.redaction import redacted
+from polyarch.diagnosis.copy.copy import Source, fresh_copy
+from polyarch.diagnosis.copy.observing.logs import error_since, logs_of
+from polyarch.diagnosis.copy.recording.exploring import explore_the_copy
+from polyarch.diagnosis.copy.recording.recorder import Recorder
+from polyarch.diagnosis.copy.recording.safety import protect_real_data
 from polyarch.diagnosis.findings.record import Diagnosis, Reached
 from polyarch.diagnosis.findings.request_names import is_listed
-from polyarch.diagnosis.lab.journey_lab import Source, fresh_copy
-from polyarch.diagnosis.lab.journeys.exploring import explore_the_copy
-from polyarch.diagnosis.lab.journeys.safety import protect_real_data
-from polyarch.diagnosis.lab.journeys.watching import Watcher
-from polyarch.diagnosis.lab.load.first_aid import MIGRATE, error_since, logs_of
+from polyarch.diagnosis.outages.load.first_aid import MIGRATE
 from polyarch.experiment.settings.checks import one_line
 from polyarch.experiment.trial.spec import Question
 from polyarch.own_systems.journeys.exploring.explorer import Exploration, logins_in
@@ -95,32 +96,30 @@ class Exploring(Showing):
             source = Source(people=self, lifts_the_seal=True)
         elif after_the_settings and not wants_an_exploration(question):
             source = Source(journey=None if job.ask else job.journey)
-        with self.kept_if_interrupted(), fresh_copy(question, source) as lab:
-            lab.play()
-            wait, watcher = lab.subject.wait, lab.watcher
-            if watcher.journey.shown:
-                wait(watcher.finish)
-            wait(lambda: protect_real_data(lab.journey))
+        with self.kept_if_interrupted(), fresh_copy(question, source) as copy:
+            copy.subject.wait(copy.play)
+            wait, recorder = copy.subject.wait, copy.recorder
+            if recorder.journey.shown:
+                wait(recorder.finish)
+            wait(lambda: protect_real_data(copy.journey))
             if not self.shown:
-                self._take_the_played_steps(watcher)
-            before = wait(lambda: logs_of(lab.subject))
-            cookies = lab.playing.player.setup.cookies
-            self.exploration = wait(
-                lambda: explore_the_copy(watcher, self.exchanges, cookies, question.seed, lab.trial.phase)
-            )
+                self._take_the_played_steps(recorder)
+            before = wait(lambda: logs_of(copy.subject))
+            cookies = copy.playing.player.setup.cookies
+            self.exploration = wait(lambda: explore_the_copy(recorder, self.exchanges, cookies))
             if not self.has_writes and self.exploration.missed:
-                self.error = wait(lambda: error_since(lab.subject, before))
+                self.error = wait(lambda: error_since(copy.subject, before))
 
-    def _take_the_played_steps(self, watcher: Watcher) -> None:
-        self.watcher = watcher
-        for step in watcher.journey.shown:
+    def _take_the_played_steps(self, recorder: Recorder) -> None:
+        self.recorder = recorder
+        for step in recorder.journey.shown:
             if step.person != SETUP:
-                sent, service = step.sent, "" if step.service == watcher.front else step.service
+                sent, service = step.sent, "" if step.service == recorder.client.front else step.service
                 asked = Exchange(
                     sent.method, sent.target, dict(sent.headers), sent.body, step.response, service
                 )
                 asked.sender = step.person or "person-1"
-                watcher.recorded[asked] = step
+                recorder.recorded[asked] = step
                 self.exchanges.append(asked)
 
     def run(self) -> None:

@@ -37,12 +37,12 @@ from polyarch.diagnosis.capacity.traffic_mix import LOGINS, USUAL, groups_of, us
 from polyarch.diagnosis.checks.architectures.examination import ALL, MoveExamination, shown_copy
 from polyarch.diagnosis.checks.architectures.findings import some
 from polyarch.diagnosis.checks.architectures.move import all_moves
+from polyarch.diagnosis.copy.copy import Source
+from polyarch.diagnosis.copy.observing.stopped import reason_and_cure
 from polyarch.diagnosis.engine.scope import Scope
 from polyarch.diagnosis.engine.steps import OBSTACLES
 from polyarch.diagnosis.findings.gate import gated
 from polyarch.diagnosis.findings.record import Diagnosis
-from polyarch.diagnosis.lab.journey_lab import Source
-from polyarch.diagnosis.lab.runner.stopped import reason_and_cure
 from polyarch.diagnosis.oracle.passages import WINDOW
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.results import outputs
@@ -63,7 +63,6 @@ from polyarch.report.choice.demands import demands_of
 from polyarch.report.choice.obstacles import Today, with_obstacles
 from polyarch.report.figures import counted, percent, several
 from polyarch.runtimes.base import SessionError
-from polyarch.runtimes.processors import BUSY
 
 Chooser = Callable[[Path, Any, Mapping[str, Any], float], Choice]
 """Answers for a description, among these architectures and with these parameters, by a deadline."""
@@ -112,7 +111,7 @@ class _Clock:
 
     def __init__(self, copy: MoveExamination, began: float, use: Use) -> None:
         self._copy, self._shown = copy, time.monotonic()
-        self._start = min((step.began for step in copy.lab.journey.shown), default=began) - began
+        self._start = min((step.began for step in copy.copy.journey.shown), default=began) - began
         self._left = use.seconds - (self._start if use.browse else self._shown - began)
 
     def deadline(self, share: float) -> float:
@@ -250,7 +249,7 @@ def _try_a_failover(copy: MoveExamination) -> str:
         return "the application must change first"
     copy.moves = [failover]
     copy.engine.deadline -= _FAILING_OVER
-    copy.lab.origin.deadline = copy.engine.deadline
+    copy.copy.settler.deadline = copy.engine.deadline
     if copy.known.runs:
         copy.try_each()
     [row] = copy.record().moves
@@ -265,7 +264,7 @@ def _saved(found: Diagnosis, question: Question, writes: WriteTests, *, resend: 
 
 
 def _refuse_a_stopped_step(copy: MoveExamination) -> None:
-    for step in copy.lab.journey.shown:
+    for step in copy.copy.journey.shown:
         reason, cure = reason_and_cure(step.seen.gap)
         if cure:
             raise SessionError(f"the journey cannot be measured: at {step.name}, {reason}. {cure}")
@@ -294,7 +293,7 @@ def _describe(
         raise BadUse("--mix: the journey has none of the requests in this log")
     if assumes:
         mix = usual_mix(mix, groups_of(measured))
-    stores, workers = copy.visitor.stores.names, copy.lab.workers
+    stores, workers = copy.observer.stores.names, copy.subject.workers
     requests = [
         observed(redacted(n), weight, measured.costs[n], stores, workers) for n, weight in mix.items()
     ]
@@ -302,7 +301,7 @@ def _describe(
     doubts = [
         *(_about_the_mix(measured, mix, rate) if assumes else ()),
         *_production(description),
-        *_doubts(measured, mix, logged, copy.trial.elsewhere.percent or 0.0),
+        *_doubts(measured, mix, logged),
     ]
     memory = ", ".join(f"{service} {size:.0f} MB" for service, size in measured.memory_mb.items())
     notes = [
@@ -335,7 +334,7 @@ def _describe(
     return file, doubts, Today(alone)
 
 
-def _doubts(measured: Measurement, mix: Counter[str], logged: Counter[str], busy: float) -> Iterator[str]:
+def _doubts(measured: Measurement, mix: Counter[str], logged: Counter[str]) -> Iterator[str]:
     if lacking := [name for name in measured.counts if name not in measured.costs]:
         yield redacted(f"These cannot be repeated, so their costs are left out: {some(lacking)}.")
     if measured.is_compiling:
@@ -357,8 +356,6 @@ def _doubts(measured: Measurement, mix: Counter[str], logged: Counter[str], busy
         )
     if logged.total() > mix.total():
         yield f"The journey lacks {percent(1 - mix.total() / logged.total())} of the log's requests."
-    if busy > BUSY:
-        yield f"Other programs used {busy:.0f} % of the processors, so the times may be too long."
     if measured.speed_spread > UNSTEADY:
         yield (
             f"The speed of this machine varied by a factor of {measured.speed_spread:.1f}, so the times are "

@@ -18,13 +18,13 @@ from polyarch.core.suggestions import suggested
 from polyarch.diagnosis.checks.architectures.move import all_moves
 from polyarch.diagnosis.checks.repairs import has_lost_its_check, is_gone, recurrences
 from polyarch.diagnosis.checks.upgrades.stages import STAGES
+from polyarch.diagnosis.copy.copy import Source
 from polyarch.diagnosis.engine.scope import Scope
 from polyarch.diagnosis.findings.baseline import as_of_a_visit
 from polyarch.diagnosis.findings.gate import gated
 from polyarch.diagnosis.findings.record import INVARIANT, OF_WRITES, Diagnosis, Finding
 from polyarch.diagnosis.findings.request_names import count_kinds, is_called, with_any_number, without_number
 from polyarch.diagnosis.findings.saved import SavedFinding, read_finding
-from polyarch.diagnosis.lab.journey_lab import Source
 from polyarch.diagnosis.oracle.aims import AT_A_CALL, RACE
 from polyarch.diagnosis.oracle.ways import WAYS
 from polyarch.diagnosis.outages.diagnose import diagnose

@@ -17,13 +17,12 @@ from typing import Any, cast
 from polyarch.core.limits import COMPOSE
 from polyarch.core.printable import printable
 from polyarch.core.redaction import redacted, redacted_data
-from polyarch.diagnosis.lab.journeys.published import published_ports
-from polyarch.diagnosis.lab.journeys.safety import SEND_AGAIN, why_kept_back
-from polyarch.diagnosis.lab.journeys.selection import is_lasting_write, work_of
-from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.journeys.watching import Watcher
-from polyarch.diagnosis.lab.load.first_aid import error_since, logs_of
-from polyarch.diagnosis.lab.subject import Subject
+from polyarch.diagnosis.copy.journey import Shown, is_lasting_write, work_of
+from polyarch.diagnosis.copy.observing.logs import error_since, logs_of
+from polyarch.diagnosis.copy.recording.published import published_ports
+from polyarch.diagnosis.copy.recording.recorder import Recorder
+from polyarch.diagnosis.copy.recording.safety import SEND_AGAIN, why_kept_back
+from polyarch.diagnosis.copy.system import Subject
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results import outputs
@@ -64,9 +63,9 @@ async def until_enter(addresses: Mapping[str, str]) -> None:
     sys.stdin.readline()
 
 
-async def _list_writes(watcher: Watcher) -> None:
+async def _list_writes(recorder: Recorder) -> None:
     """Print each write when it has its answer.  Whether a read has written shows when the next one begins."""
-    steps = watcher.journey.shown
+    steps = recorder.journey.shown
     for at in itertools.count(len(steps)):
         while at >= len(steps) or (
             steps[at] is steps[-1] and (steps[at].is_read or not steps[at].response.status)
@@ -101,18 +100,18 @@ def _with_effects(
     return found
 
 
-async def _open_ports(watcher: Watcher, ports: Ports) -> dict[str, str]:
+async def _open_ports(recorder: Recorder, ports: Ports) -> dict[str, str]:
     """The variables by which tests find the published ports."""
-    subject, variables = watcher.visitor.subject, {}
+    subject, variables = recorder.subject, {}
     for name in subject.parts:
-        service = "" if name == watcher.front else name
+        service = "" if name == recorder.client.front else name
         for at, number in enumerate(published_ports(subject, name)):
             door = functools.partial(subject.sandbox.door, name, number)
             is_relayed = service in ports.relay.doors and str(ports.relay.doors[service].place).endswith(
                 f".{number}"
             )
             relayed = int(ports.relay.addresses[service].rpartition(":")[2]) if is_relayed else 0
-            joins = functools.partial(watcher.visitor.changes.leave_out_group, name)
+            joins = functools.partial(recorder.observer.changes.leave_out_group, name)
             advertises = subject.services[name].what == "Kafka"
             opened = str(
                 await ports.open(Port(service, number if at else 0, door, relayed, joins, advertises))
@@ -137,7 +136,7 @@ class Showing:
         """What services have logged, if requests failed."""
         self.has_failed = False
         """Whether the command has ended with an error."""
-        self.watcher: Watcher | None = None
+        self.recorder: Recorder | None = None
         self.steps: list[dict[str, Any]] = []
         """Those that ``keep`` has saved."""
         self.file = FILE
@@ -153,8 +152,8 @@ class Showing:
         """The writes that are known to exist, and that the journey lacks."""
         return []
 
-    async def __call__(self, watcher: Watcher) -> None:
-        subject, front, self.watcher = watcher.visitor.subject, watcher.front, watcher
+    async def __call__(self, recorder: Recorder) -> None:
+        subject, front, self.recorder = recorder.subject, recorder.client.front, recorder
         places = {name: subject.programs[f"{name}-0"].port for name in (front, *subject.open_to_users)}
         doors = {
             "" if name == front else name: Doors(place, subject.services[name].host_ports).main
@@ -163,20 +162,20 @@ class Showing:
         }
         if why := why_kept_back(subject.sandbox):
             say(f"no request will be sent again, because {why}. {SEND_AGAIN}")
-        await watcher.finish()
-        await watcher.until_ready()
-        relay, before = Relay(doors, watcher.relayed), await logs_of(subject)
-        self.exchanges, relay.wants = relay.exchanges, watcher.wants
-        ports = Ports(relay, watcher.between_steps)
+        await recorder.finish()
+        await recorder.client.until_ready()
+        relay, before = Relay(doors, recorder.relayed), await logs_of(subject)
+        self.exchanges, relay.wants = relay.exchanges, recorder.wants
+        ports = Ports(relay, recorder.between_steps)
         try:
             await relay.open()
             if isinstance(self.shown, str):
                 self.question.progress(f"{self.question.called}: recording", 0.0, None)
-                await self._run(subject, self.shown, relay.addresses, await _open_ports(watcher, ports))
+                await self._run(subject, self.shown, relay.addresses, await _open_ports(recorder, ports))
                 await ports.close()
             else:
                 self.question.progress("", 0.0, None)
-                listing = asyncio.create_task(_list_writes(watcher)) if self.shown is until_enter else None
+                listing = asyncio.create_task(_list_writes(recorder)) if self.shown is until_enter else None
                 try:
                     await self.shown({name or front: address for name, address in relay.addresses.items()})
                 finally:
@@ -211,7 +210,7 @@ class Showing:
             self.error = await error_since(subject, before)
 
     def _remember_secrets(self) -> None:
-        watched = self.watcher.recorded if self.watcher else ()
+        watched = self.recorder.recorded if self.recorder else ()
         Privacy(dict.fromkeys([*watched, *self.exchanges])).remember()
 
     async def _run(
@@ -223,7 +222,7 @@ class Showing:
             f"POLYARCH_URL_{name}".upper().replace("-", "_").rstrip("_"): url
             for name, url in addresses.items()
         } | dict(ports)
-        janitor = subject.session.home.janitor
+        janitor = subject.janitor
         process = await janitor.spawn(("/bin/sh", "-c", command), log=log, env=variables, cwd=Path.cwd())
         if status := await process.wait():
             self.has_failed = True
@@ -234,9 +233,11 @@ class Showing:
 
     def recorded(self) -> list[Exchange]:
         """The requests of the journey, in their order."""
-        if self.watcher is None:
+        if self.recorder is None:
             return self.exchanges
-        return _with_effects(self.exchanges, self.watcher.recorded, keeps_images=self.watcher.watches_images)
+        return _with_effects(
+            self.exchanges, self.recorder.recorded, keeps_images=self.recorder.watches_images
+        )
 
     def journey(self, uploads: Path) -> WrittenJourney:
         """What was shown, as steps.  From now on, its secrets are masked."""

@@ -17,10 +17,10 @@ from polyarch.api.wording import in_words
 from polyarch.diagnosis.checks.architectures.examination import examine_moves
 from polyarch.diagnosis.checks.upgrades.examination import examine_versions
 from polyarch.diagnosis.checks.writes.examination import examine_writes
+from polyarch.diagnosis.copy.copy import Source, fresh_copy
+from polyarch.diagnosis.copy.journey import names_a_write
 from polyarch.diagnosis.engine.scope import Scope
 from polyarch.diagnosis.findings.record import Diagnosis, Finding
-from polyarch.diagnosis.lab.journey_lab import Source, fresh_copy
-from polyarch.diagnosis.lab.runner.learning import names_a_write
 from polyarch.diagnosis.oracle.aims import AT_A_CALL
 from polyarch.diagnosis.outages.joining import joined
 from polyarch.experiment.trial.spec import Question

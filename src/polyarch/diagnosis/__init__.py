@@ -2,5 +2,5 @@
 
 ``capacity`` measures limits and costs.  ``outages`` breaks whole parts under a load.  ``checks`` asks about
 writes, architectures and upgrades.  The ``engine`` schedules their experiments, and keeps the verdicts.  The
-``lab`` is one running copy of the system.  ``findings`` has the records, and the ``oracle`` compares
+``copy`` is one running instance of the system.  ``findings`` has the records, and the ``oracle`` compares
 observations."""

@@ -152,18 +152,26 @@ class OwnSystem(Architecture):
                 "polyarch.yaml, as in services: {app: npm start}"
             )
 
-    def build(self, system: System) -> None:
+    def programs(self) -> dict[str, Program]:
+        """The services by name.  ``ValueError`` if none can get the users' requests."""
         description, front = self.description, self.front_service
         self._require_an_application(description)
         programs = {}
         for service in description.services:
-            program = Program(description, service, front=service.name == front)
+            program = programs[service.name] = Program(description, service, front=service.name == front)
             program.may_not_listen = (
                 self.may_lack_a_front and not self.front and has_only_consumers(description)
             )
-            programs[service.name] = system.component(service.name, program, count=service.replicas)
         if front not in programs:
             raise ValueError(f"unknown front {front!r}; there are {', '.join(programs)}")
+        return programs
+
+    def build(self, system: System) -> None:
+        description, front = self.description, self.front_service
+        programs = {
+            name: system.component(name, program, count=program.service.replicas)
+            for name, program in self.programs().items()
+        }
         addresses = {name: program.address for name, program in programs.items()}
         members = tuple(members_with(description, front))
         ports = {

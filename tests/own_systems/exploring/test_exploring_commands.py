@@ -15,8 +15,8 @@ import polyarch as pa
 from polyarch.api.exploring import Exploring
 from polyarch.api.showing import Showing
 from polyarch.core import Response
+from polyarch.diagnosis.copy.recording.exploring import explore_the_copy
 from polyarch.diagnosis.findings.baseline import weaker_than
-from polyarch.diagnosis.lab.journeys.exploring import explore_the_copy
 from polyarch.experiment.errors import BadUse
 from polyarch.experiment.trial.spec import Question
 from polyarch.own_systems.journeys.exploring.values import PASSWORD
@@ -125,10 +125,9 @@ def test_outside_hosts_stay_sealed_with_resend(tmp_path):
 @pytest.mark.parametrize(("mode", "shared"), [("", {}), ("namespaces", {"db": "it is forwarded"})])
 def test_nothing_is_sent_where_real_data_may_be(tmp_path, mode, shared):
     sandbox = SimpleNamespace(description=OwnSystem(file=project(tmp_path)).description, mode=mode)
-    visitor = SimpleNamespace(
-        subject=SimpleNamespace(sandbox=sandbox), changes=SimpleNamespace(shared=shared)
-    )
-    found = asyncio.run(explore_the_copy(SimpleNamespace(visitor=visitor), [], {}, 0, print))
+    observer = SimpleNamespace(changes=SimpleNamespace(shared=shared))
+    recorder = SimpleNamespace(subject=SimpleNamespace(sandbox=sandbox), observer=observer, client=None)
+    found = asyncio.run(explore_the_copy(recorder, [], {}))
     assert (found.requests, found.obstacle.startswith("nothing was explored")) == (0, True)
 
 

@@ -8,8 +8,8 @@ import pytest
 import yaml
 
 import polyarch as pa
-from polyarch.diagnosis.lab.load.users import Scripted
 from polyarch.diagnosis.outages.caveats import Caveats
+from polyarch.diagnosis.outages.load.users import Scripted
 from polyarch.diagnosis.outages.runner.control import ControlRun
 from polyarch.experiment.trial.spec import Question, load_of
 from polyarch.experiment.trial.trial import Trial

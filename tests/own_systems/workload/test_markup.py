@@ -3,7 +3,7 @@
 import pytest
 
 from polyarch.core import Response
-from polyarch.diagnosis.lab.journeys.visible import page_of
+from polyarch.diagnosis.copy.observing.visible import page_of
 from polyarch.own_systems.requests.markup import tags_of
 
 

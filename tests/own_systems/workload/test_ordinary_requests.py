@@ -9,7 +9,7 @@ import pytest
 
 from polyarch.core import Request, Response
 from polyarch.core.redaction import redacted
-from polyarch.diagnosis.lab.journeys.safety import way_out
+from polyarch.diagnosis.copy.recording.safety import way_out
 from polyarch.diagnosis.outages.traffic import _Connection
 from polyarch.own_systems.description.model import Description, Project
 from polyarch.own_systems.requests.formats.sources import requests, template

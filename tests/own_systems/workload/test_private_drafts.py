@@ -14,7 +14,7 @@ from planted_secrets import FIELDS, multipart, planted, post
 from polyarch.core import Random, Response, redaction
 from polyarch.core.known_secrets import KnownSecrets
 from polyarch.core.redaction import redacted, redacted_log, without_secrets
-from polyarch.diagnosis.lab.journeys.shown import _without_ids
+from polyarch.diagnosis.copy.paths import without_ids
 from polyarch.diagnosis.oracle.usual.costs import shape
 from polyarch.own_systems.description.settings import read_settings
 from polyarch.own_systems.journeys.recording.exchanges import Exchange, meant
@@ -94,9 +94,9 @@ def test_names_come_from_the_route(target):
 @pytest.mark.parametrize("secret", ["4821", "482193", "teapot", "green+tea", "Zk3vQ9xLm2PwaB"])
 @pytest.mark.parametrize("field", ["word", "api_key"])
 def test_a_replay_that_knows_a_secret_gives_its_request_the_saved_name(field, secret):
-    recorded = _without_ids(f"/pay?{field}={secret}")
+    recorded = without_ids(f"/pay?{field}={secret}")
     redaction.remember_typed([secret.replace("+", " ")])
-    assert redacted(recorded) == _without_ids(f"/pay?{field}={secret}")
+    assert redacted(recorded) == without_ids(f"/pay?{field}={secret}")
     assert secret not in redacted(recorded)
 
 

@@ -13,9 +13,9 @@ import pytest
 import urllib3
 import yaml
 
-from polyarch.diagnosis.lab.load.users import Scripted
-from polyarch.diagnosis.lab.subject import Subject
+from polyarch.diagnosis.outages.load.users import Scripted
 from polyarch.diagnosis.outages.runner.control import ControlRun
+from polyarch.diagnosis.outages.subject import Subject
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.requests.job import Requests

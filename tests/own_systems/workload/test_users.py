@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from polyarch.diagnosis.lab.load.users import Scripted
+from polyarch.diagnosis.outages.load.users import Scripted
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.description.settings import read_settings

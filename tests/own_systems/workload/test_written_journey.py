@@ -9,7 +9,7 @@ import pytest
 
 from polyarch.api.showing import _with_effects
 from polyarch.core import Response
-from polyarch.diagnosis.lab.journeys.playing import Played, Playing
+from polyarch.diagnosis.copy.recording.playing import Played, Playing
 from polyarch.own_systems.journeys.recording.exchanges import Exchange
 from polyarch.own_systems.journeys.recording.journey import WrittenJourney
 from polyarch.own_systems.journeys.recording.relay import Relay

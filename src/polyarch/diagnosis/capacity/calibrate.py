@@ -19,7 +19,7 @@ from polyarch.diagnosis.capacity.limits.figures import capacity_in, delay_of, me
 from polyarch.diagnosis.capacity.limits.loading import warm_up
 from polyarch.diagnosis.capacity.limits.naming import spans_of
 from polyarch.diagnosis.capacity.limits.survey import Survey, doubled, survey
-from polyarch.diagnosis.lab.subject import Subject
+from polyarch.diagnosis.outages.subject import Subject
 from polyarch.experiment.load.generator import Load
 from polyarch.experiment.probes.saturation import throughput
 from polyarch.experiment.results.environment import environment

@@ -2,7 +2,7 @@
 
 from polyarch.diagnosis.checks.architectures.databases import used_databases
 from polyarch.diagnosis.checks.architectures.examination import MoveExamination
-from polyarch.diagnosis.lab.instances.steps import CannotTry
+from polyarch.diagnosis.copy.scenario import CannotTry
 from polyarch.own_systems.products.attachments.database import MYSQL, POSTGRESQL, Unavailable
 
 _QUERIES = {POSTGRESQL: "SHOW max_connections", MYSQL: "SELECT @@max_connections"}
@@ -14,7 +14,7 @@ def connection_limit(examination: MoveExamination) -> int | None:
     async def ask() -> int | None:
         try:
             database, *_ = await used_databases(
-                examination.known, examination.visitor.stores, _QUERIES, "database"
+                examination.known, examination.observer.stores, _QUERIES, "database"
             )
             [(limit,)] = await database.fetch(_QUERIES[database.service.what])
         except CannotTry, Unavailable:

@@ -12,8 +12,8 @@ from polyarch.choosing.applications.description import Step, repeated
 from polyarch.choosing.applications.drafts import LONGEST_NAME
 from polyarch.choosing.applications.fitting import Observed, Sample
 from polyarch.diagnosis.capacity.locks import Lock
+from polyarch.diagnosis.copy.journey import Shown
 from polyarch.diagnosis.findings.request_names import is_listed
-from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.oracle.observation import Observation
 from polyarch.diagnosis.oracle.usual.sent import is_write, verb_of
 

@@ -5,6 +5,7 @@ caches that it has just filled, and a program that has just started is still loa
 
 from __future__ import annotations
 
+import asyncio
 import copy
 import dataclasses
 import functools
@@ -18,7 +19,6 @@ from typing import NamedTuple, cast
 from msgspec.structs import replace
 
 from polyarch.core import Failure, Response
-from polyarch.core.control import Experimenter
 from polyarch.diagnosis.capacity.compilers import Compilers, compiled_between, compilers
 from polyarch.diagnosis.capacity.costs import Cost, Measurement, Timing
 from polyarch.diagnosis.capacity.limits.loading import thread_times
@@ -29,16 +29,13 @@ from polyarch.diagnosis.capacity.warming import until_compiled, warm_up
 from polyarch.diagnosis.checks.architectures.examination import MoveExamination
 from polyarch.diagnosis.checks.architectures.findings import some
 from polyarch.diagnosis.checks.architectures.unchanged import is_as_shown
+from polyarch.diagnosis.copy import scenario as steps
+from polyarch.diagnosis.copy.journey import Shown
 from polyarch.diagnosis.findings.request_names import route_of
-from polyarch.diagnosis.lab.instances import steps
-from polyarch.diagnosis.lab.instances.beginnings import beginning_of
-from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.subject import awaited
 from polyarch.diagnosis.oracle.observation import Observation
 from polyarch.diagnosis.oracle.usual.costs import service_of
 from polyarch.experiment.trial.spec import Question
 from polyarch.own_systems.instruments.messages import Usage
-from polyarch.own_systems.journeys.recording.substitutes import with_substitutes
 from polyarch.own_systems.requests.messages.known import PROTOCOLS
 from polyarch.own_systems.system import OwnSystem
 
@@ -85,13 +82,13 @@ def measure(examination: MoveExamination, deadline: float = math.inf) -> Measure
     """It goes on with the instance that has just played the journey.  Only the kinds that do not work there
     again get their times from a new start.  No request is sent after the ``deadline``."""
     known, subject, rounds = examination.known, examination.subject, _Rounds(examination, deadline)
-    examination.trial.phase("measuring the requests")
-    costs = warm = rounds.costs(examination.trial.perform(rounds.warm))
+    examination.subject.phase("measuring the requests")
+    costs = warm = rounds.costs(examination.subject.wait(rounds.warm))
     used = subject.wait(subject.sandbox.used)
     on_one_core = _on_one_core(rounds, warm)
     if rounds.kinds.keys() - warm.keys() and not rounds.is_late:
         examination.perform(steps.Restart(known.start))
-        costs = rounds.costs(examination.trial.perform(rounds.measured)) | warm
+        costs = rounds.costs(examination.subject.wait(rounds.measured)) | warm
     cold = [kind for kind in costs if kind not in warm]
     if rounds.is_late and (left := [kind for kind in rounds.kinds if kind not in costs]):
         rounds.unmeasured.append(f"the processor time of {some(left)} (all elapsed time counts instead)")
@@ -133,7 +130,7 @@ class _Rounds:
     """Plays the journey without tracing it.  Rewinding and reading the stores are not measured."""
 
     def __init__(self, examination: MoveExamination, deadline: float) -> None:
-        self.examination, self.known, self.origin = examination, examination.known, examination.stage.origin
+        self.examination, self.known, self.sender = examination, examination.known, examination.copy.sender
         self.deadline, self.falling, self.unmeasured = deadline, 0.0, list[str]()
         self.is_compiling = False
         self.speed = Speedometer()
@@ -154,41 +151,41 @@ class _Rounds:
     def is_late(self) -> bool:
         return time.monotonic() > self.deadline
 
-    async def warm(self, x: Experimenter) -> Samples:
+    async def warm(self) -> Samples:
         """Those after the warm-up, or else those of the first round."""
-        early = await self.measured(x)
+        early = await self.measured()
         reads = [step for step, runs in self.usual.items() if step.is_read and not runs[-1].changes]
-        await self._let_it_compile(x, reads)
+        await self._let_it_compile(reads)
         reading = sum(self.usual[step][-1].answers[0].seconds for step in reads)
         again = min(_MOST_READS, int(_READING / (reading or _READING)))
         journey = [one for step in self.known.steps for one in [step] * (1 + again * (step in reads))]
         allowed = min(_WARMING, _OF_THE_REST * (self.deadline - time.monotonic()))
-        falling = await warm_up(lambda: self.play(x, journey, (), {}), self.spent, time.monotonic, allowed)
+        falling = await warm_up(lambda: self.play(journey, (), {}), self.spent, time.monotonic, allowed)
         if falling != 0 and allowed < _WARMING:
             self.unmeasured.append("the cost after a full warm-up")
         self.falling = falling or 0.0
-        samples = await in_passes(lambda: self._pass(x, reads), self.speed, time.monotonic, self.deadline)
+        samples = await in_passes(lambda: self._pass(reads), self.speed, time.monotonic, self.deadline)
         return {kind: samples[kind] or early[kind] for kind in samples}
 
-    async def _pass(self, x: Experimenter, reads: Sequence[Shown]) -> Pass:
-        rounds, began = list[Samples](), x.now
-        while not self.is_late and x.now < began + (_MEASURING if len(rounds) < _SAMPLES else _FURTHER):
-            rounds.append(await self.measured(x))
+    async def _pass(self, reads: Sequence[Shown]) -> Pass:
+        rounds, began = list[Samples](), time.monotonic()
+        while not self.is_late:
+            if time.monotonic() >= began + (_MEASURING if len(rounds) < _SAMPLES else _FURTHER):
+                break
+            rounds.append(await self.measured())
         samples = {kind: [timing for one in rounds for timing in one[kind]] for kind in self.kinds}
         is_complete = reads and all(samples.values())
-        shares = await self._cost_of_waking(x, reads, self.costs(samples)) if is_complete else {}
+        shares = await self._cost_of_waking(reads, self.costs(samples)) if is_complete else {}
         return Pass(samples, shares)
 
-    async def _cost_of_waking(
-        self, x: Experimenter, reads: Sequence[Shown], costs: Mapping[str, Cost]
-    ) -> dict[str, float]:
+    async def _cost_of_waking(self, reads: Sequence[Shown], costs: Mapping[str, Cost]) -> dict[str, float]:
         """A measured request wakes idle cores, and is therefore costlier than on a busy server.  So several
         clients also send the reads at once.  Returns the share of the cost that this saves, by service."""
-        await self.play_up_to(x, reads[-1])
+        await self.play_up_to(reads[-1])
         reads = [step for step in reads[-_SAMPLES:] if not self.is_late and await self.send(step) is not None]
-        await self._keep_busy(x, reads, min(_LEAD_IN, (self.deadline - time.monotonic()) / 2))
+        await self._keep_busy(reads, min(_LEAD_IN, (self.deadline - time.monotonic()) / 2))
         before = await self._counters()
-        answers = await self._keep_busy(x, reads, _UNPAUSED)
+        answers = await self._keep_busy(reads, _UNPAUSED)
         if not answers or not all(answers):
             return {}
         shares = {}
@@ -197,18 +194,17 @@ class _Rounds:
             shares[service] = 1 - seconds / len(answers) / paused if paused else 0.0
         return shares
 
-    async def _keep_busy(self, x: Experimenter, reads: Sequence[Shown], seconds: float) -> list[bool]:
+    async def _keep_busy(self, reads: Sequence[Shown], seconds: float) -> list[bool]:
         """Let several clients send these reads.  Returns for each request whether it has succeeded."""
-        answers, end = list[bool](), x.now + seconds
+        answers, end = list[bool](), time.monotonic() + seconds
 
         async def client() -> None:
-            while reads and x.now < end and not self.is_late:
+            while reads and time.monotonic() < end and not self.is_late:
                 for step in reads:
                     answers.append(await self._succeeds(step))
 
-        for task in [x.spawn(client()) for _ in range(_CLIENTS)]:
-            await task
-        await x.sleep(_ENDING)
+        await asyncio.gather(*(client() for _ in range(_CLIENTS)))
+        await asyncio.sleep(_ENDING)
         return answers
 
     async def _succeeds(self, step: Shown) -> bool:
@@ -219,7 +215,7 @@ class _Rounds:
             return False
 
     async def _counters(self) -> _Counters:
-        used = await awaited(self.examination.subject.sandbox.used())
+        used = await self.examination.subject.sandbox.used()
         return _Counters(used, {process: compilers(usage.pids) for process, usage in used.items()})
 
     async def _spent_since(self, before: _Counters) -> dict[str, float]:
@@ -231,7 +227,7 @@ class _Rounds:
             spent[service_of(process)] += max(0.0, seconds)
         return spent
 
-    async def _let_it_compile(self, x: Experimenter, reads: Collection[Shown]) -> None:
+    async def _let_it_compile(self, reads: Collection[Shown]) -> None:
         """A JVM optimises a method after some 10,000 calls, and is several times slower until then."""
         if not (first := await self._compilers()):
             return
@@ -242,25 +238,25 @@ class _Rounds:
         times = {step: _READS_TO_COMPILE if step in reads else 1 for step in self.known.steps}
         journey = [step for step in self.known.steps for _ in range(times[step])]
         allowed = min(_COMPILING, _OF_THE_REST * (self.deadline - time.monotonic()))
-        play = functools.partial(self.play, x, journey, (), {})
+        play = functools.partial(self.play, journey, (), {})
         self.is_compiling = not await until_compiled(play, self.spent, compiling, time.monotonic, allowed)
 
     async def _compilers(self) -> Compilers:
-        used = await awaited(self.examination.subject.sandbox.used())
+        used = await self.examination.subject.sandbox.used()
         own = (usage for process, usage in used.items() if service_of(process) in self.programs)
         return compilers(pid for usage in own for pid in usage.pids)
 
     async def spent(self) -> float:
         """The core seconds of the user's programs so far."""
-        used = await awaited(self.examination.subject.sandbox.used())
+        used = await self.examination.subject.sandbox.used()
         return sum(usage.cpu_s for process, usage in used.items() if service_of(process) in self.programs)
 
-    async def measured(self, x: Experimenter) -> Samples:
+    async def measured(self) -> Samples:
         """Those of one round."""
         spread = {step for own in self.kinds.values() for step in own[:: math.ceil(len(own) / _SAMPLES)]}
         samples: Samples = {kind: [] for kind in self.kinds}
-        await awaited(self.examination.visitor.rest())
-        await self.play(x, self.known.steps, spread, samples)
+        await self.examination.observer.rest()
+        await self.play(self.known.steps, spread, samples)
         return samples
 
     def costs(self, samples: Samples) -> dict[str, Cost]:
@@ -271,47 +267,45 @@ class _Rounds:
             found[kind] = Cost(step, self.usual[step][-1], samples[kind])
         return found
 
-    async def play(
-        self, x: Experimenter, journey: Iterable[Shown], measured: Collection[Shown], samples: Samples
-    ) -> None:
+    async def play(self, journey: Iterable[Shown], measured: Collection[Shown], samples: Samples) -> None:
         """Rewind, and send these steps.  A measured write counts only if it has written again."""
-        changes = self.examination.visitor.changes
+        changes = self.examination.observer.changes
         self.speed.read()
-        await self.origin.rewind(x, self.known.start)
+        await self.examination.copy.restorer.restore(self.known.start)
         for step in journey:
             if self.is_late:
                 return
             if step not in measured:
                 await self.send(step)
-                await x.sleep(self.late(step))
+                await asyncio.sleep(self.late(step))
                 continue
             must_write = not step.is_read and self.usual[step][-1].changes
             if must_write:
-                await awaited(changes.read())
+                await changes.read()
             before = await self._counters()
             pids = [pid for usage in before.used.values() for pid in usage.pids]
             ours = our_processes(pids)
             queued_before, began = run_queues(pids, ours), time.monotonic()
             response = await self.send(step)
             elapsed, queued = time.monotonic() - began, run_queues(pids, ours)
-            await x.sleep(_ENDING + self.late(step))
+            await asyncio.sleep(_ENDING + self.late(step))
             spent = await self._spent_since(before)
             elapsed -= delay_between(queued_before, queued, sum(spent.values()), elapsed)
-            written = await awaited(changes.read()) if must_write else []
+            written = await changes.read() if must_write else []
             if response is not None and (written or not must_write):
                 samples[route_of(step.name)].append(Timing(spent, elapsed, wire_bytes(response)))
 
-    async def play_up_to(self, x: Experimenter, step: Shown) -> None:
+    async def play_up_to(self, step: Shown) -> None:
         """Bring the system into the state in which a step was shown."""
-        await self.play(x, (earlier for earlier in self.known.steps if earlier.at < step.at), (), {})
+        await self.play((earlier for earlier in self.known.steps if earlier.at < step.at), (), {})
 
     async def exchange(self, step: Shown, *, keeps_connection: bool = True) -> Response:
         """Send a step with the present tokens."""
-        sent = with_substitutes(step.sent, self.origin.substitutes, step.renewed)
+        sent = self.sender.message_of(step)
         headers = {"accept-encoding": _ENCODINGS, **sent.headers}
         if not keeps_connection and sent.method not in PROTOCOLS:  # those never keep theirs
             headers["connection"] = "close"
-        return await self.origin.exchange(step, replace(sent, headers=headers))
+        return await self.sender.exchange(step, replace(sent, headers=headers))
 
     async def send(self, step: Shown) -> Response | None:
         """Returns its answer if it has succeeded.  A stream that stores nothing is left out."""
@@ -321,8 +315,7 @@ class _Rounds:
             response = await self.exchange(step)
         except Failure:
             return None
-        if step.accepts(response) or response.status == step.response.status:
-            self.origin.substitutes |= self.examination.stage.substitutes(step.response, response)
+        self.sender.take_tokens(step, response)
         return response if step.accepts(response) else None
 
     def late(self, step: Shown) -> float:
@@ -345,7 +338,7 @@ def _lock(rounds: _Rounds, cost: Cost) -> Lock | None:
     if sum((change.after is not None) - (change.before is not None) for change in own) > 0:
         return lock
     examination = rounds.examination
-    rows = examination.subject.wait(lambda: beginning_of(examination.visitor.stores)).rows
+    rows = examination.subject.wait(examination.observer.stores.sizes)
     sizes = {(store, table.rpartition(".")[2]): size for (store, table), size in rows.items()}
     return lock._replace(rows=sizes.get((lock.store, lock.table), 0))
 
@@ -353,18 +346,17 @@ def _lock(rounds: _Rounds, cost: Cost) -> Lock | None:
 def _takes_turns(rounds: _Rounds, cost: Cost, lock: Lock) -> bool:
     """Whether the read already locks its row, so that the second of two requests waits for the first."""
 
-    async def both(x: Experimenter) -> bool:
-        await rounds.play_up_to(x, cost.step)
+    async def both() -> bool:
+        await rounds.play_up_to(cost.step)
         if rounds.is_late:
             rounds.unmeasured.append(f"whether {cost.step.name} locks the row of {lock.table} that it reads")
             return False
-        began = x.now
-        for task in [x.spawn(rounds.send(cost.step)) for _ in range(2)]:
-            await task
+        began = time.monotonic()
+        await asyncio.gather(*(rounds.send(cost.step) for _ in range(2)))
         alone = min(seen.answers[0].seconds for seen in rounds.usual[cost.step])
-        return x.now - began > alone + lock.since_read / 2
+        return time.monotonic() - began > alone + lock.since_read / 2
 
-    return bool(rounds.examination.trial.perform(both))
+    return bool(rounds.examination.subject.wait(both))
 
 
 class _Burst(NamedTuple):
@@ -410,10 +402,10 @@ def _cores_for(rounds: _Rounds, cost: Cost, program: str, reading_thread: int) -
 
 def _seconds_beside(thread: int, rounds: _Rounds, step: Shown, program: str) -> float:
     """The least that a program's other threads have computed for one request."""
-    trial = rounds.examination.trial
-    trial.perform(lambda x: rounds.play_up_to(x, step))
+    wait = rounds.examination.subject.wait
+    wait(lambda: rounds.play_up_to(step))
     _, before = _processor_times(rounds, program)
-    if rounds.is_late or trial.perform(lambda _: rounds.send(step)) is None:
+    if rounds.is_late or wait(lambda: rounds.send(step)) is None:
         return 0.0
     _, after = _processor_times(rounds, program)
     spent = sum(seconds - before.get(other, 0.0) for other, seconds in after.items() if other != thread)
@@ -422,7 +414,7 @@ def _seconds_beside(thread: int, rounds: _Rounds, step: Shown, program: str) -> 
 
 def _processor_times(rounds: _Rounds, program: str) -> tuple[float, dict[int, float]]:
     """The core seconds of a program's first process so far: in all, and by thread."""
-    subject, running = rounds.examination.subject, rounds.examination.stage.instances.running()
+    subject, running = rounds.examination.subject, rounds.examination.copy.instances.running
     process = next((name for name in running if service_of(name) == program), f"{program}-{steps.FIRST}")
     usage = subject.wait(subject.sandbox.used).get(process)
     return usage.cpu_s if usage else 0.0, thread_times(subject).get(process, {})
@@ -433,28 +425,28 @@ def _burst(rounds: _Rounds, step: Shown, program: str) -> _Burst | None:
 
     A connection stays with the worker that has accepted it, and one worker may accept all that are opened
     together.  So each request ends its connection."""
-    trial = rounds.examination.trial
+    wait = rounds.examination.subject.wait
 
-    async def client(x: Experimenter) -> bool:
-        end = x.now + _BURST
+    async def client() -> bool:
+        end = time.monotonic() + _BURST
         try:
             while (await rounds.exchange(step, keeps_connection=False)).status == step.response.status:
-                if x.now > end:
+                if time.monotonic() > end:
                     return True
         except Failure:
             pass
         return False
 
-    async def clients(x: Experimenter) -> bool:
-        return all([await task for task in [x.spawn(client(x)) for _ in range(_CLIENTS)]])
+    async def clients() -> bool:
+        return all(await asyncio.gather(*(client() for _ in range(_CLIENTS))))
 
-    trial.perform(lambda x: rounds.play_up_to(x, step))
+    wait(lambda: rounds.play_up_to(step))
     if rounds.is_late:
         rounds.unmeasured.append(f"how many cores {program} can use")
         return None
     began = time.monotonic()
     before, threads_before = _processor_times(rounds, program)
-    if not trial.perform(clients):
+    if not wait(clients):
         return None
     after, threads = _processor_times(rounds, program)
     by_thread = {thread: seconds - threads_before.get(thread, 0.0) for thread, seconds in threads.items()}

@@ -9,10 +9,10 @@ from polyarch.diagnosis.capacity.unchanged import as_it_is, is_changed
 from polyarch.diagnosis.checks.architectures.examination import examine_moves
 from polyarch.diagnosis.checks.architectures.findings import some
 from polyarch.diagnosis.checks.architectures.local_state import CREDENTIALS, Cause
+from polyarch.diagnosis.copy.copy import Source
 from polyarch.diagnosis.engine.scope import Scope
 from polyarch.diagnosis.findings.gate import accepting, gated
 from polyarch.diagnosis.findings.record import Diagnosis, Finding, Moved
-from polyarch.diagnosis.lab.journey_lab import Source
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.trial.spec import Question
 from polyarch.own_systems.description.invariants import ignored_in

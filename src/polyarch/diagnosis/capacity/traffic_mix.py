@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Mapping
 
 from polyarch.diagnosis.capacity.costs import Measurement
-from polyarch.diagnosis.lab.journeys.shown import Shown
+from polyarch.diagnosis.copy.journey import Shown
 from polyarch.diagnosis.oracle.hints import PASSWORD
 
 USUAL = {"reads": 90, "other writes": 9, "logins and sign-ups": 1}

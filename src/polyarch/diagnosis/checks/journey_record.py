@@ -3,19 +3,18 @@
 from __future__ import annotations
 
 import re
+import time
 from collections.abc import Collection, Iterator, Sequence
 
 from msgspec.structs import replace
 
+from polyarch.diagnosis.copy.copy import Copy
+from polyarch.diagnosis.copy.journey import Shown
 from polyarch.diagnosis.engine.scope import Scope
 from polyarch.diagnosis.findings.record import Diagnosis, Part, Reached
 from polyarch.diagnosis.findings.request_names import route_of
-from polyarch.diagnosis.lab.journey_lab import JourneyLab
-from polyarch.diagnosis.lab.journeys.playing import failures_among
-from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.subject import Subject
-from polyarch.experiment.load.generator import Load
-from polyarch.experiment.trial.trial import record_of
+from polyarch.experiment.results.environment import environment
+from polyarch.experiment.results.run import Operations, RunRecord
 from polyarch.own_systems.description.model import is_dashboard
 
 UNREACHED = "untested: no request or message reached"
@@ -26,41 +25,59 @@ _OF_THE_SCHEMA = re.compile(
 """Tables that no request is meant to write."""
 
 
-def record_of_the_journey(lab: JourneyLab, scope: Scope, in_the_table: Collection[str]) -> Diagnosis:
+def record_of_the_journey(copy: Copy, scope: Scope, in_the_table: Collection[str]) -> Diagnosis:
     """A record without any experiment.  ``in_the_table``: the requests whose fate is told elsewhere."""
-    subject, question = lab.subject, lab.trial.question
-    subject.job.is_audited = False
-    run = record_of(lab.trial, Load(duration=0.0), [lab.visitor.users.result((), 1.0)], (None, None))
+    subject, question = copy.subject, copy.subject.question
     notes = [
         f"line {note.line}: {note.text}" if note.line else note.text for note in subject.description.notes
     ]
-    unreached = [] if scope.pair else _unreached(lab)
+    unreached = [] if scope.pair else _unreached(copy)
     return Diagnosis(
         system=question.called,
         project=subject.description.name,
         front=subject.system.front_service,
         requests=(),
-        parts=tuple(_part(subject, name) for name in subject.parts),
-        run=replace(run, verdicts=(), duration_s=0.0),
-        remarks=(*lab.remarks, *lab.visitor.changes.remarks, *_about_unreached(unreached)),
+        parts=tuple(_part(copy, name) for name in subject.parts),
+        run=_run_without_a_load(copy),
+        remarks=(*copy.observer.changes.remarks, *_about_unreached(unreached)),
         notes=(*notes, *subject.sandbox.limits),
         runtime=question.runtime,
         logs=subject.sandbox.description.logs,
         quick=scope.quick,
         only_writes=True,
-        reached=_reached(lab),
-        dropped=dict(_dropped(lab, {*map(route_of, in_the_table)})),
+        reached=_reached(copy),
+        dropped=dict(_dropped(copy, {*map(route_of, in_the_table)})),
         unreached=tuple(filter(scope.must_reach, unreached)),
     )
 
 
-def _reached(lab: JourneyLab) -> Reached:
-    tables = {table: list[str]() for table in lab.tables if not _OF_THE_SCHEMA.search(table)}
-    for write in lab.writes:
+def _run_without_a_load(copy: Copy) -> RunRecord:
+    question = copy.subject.question
+    return RunRecord(
+        architecture=question.called,
+        job=type(question.job).name,
+        runtime=question.runtime,
+        seed=question.seed,
+        parameters={**question.architecture.values, **question.job.values},
+        nodes={service.name: service.replicas for service in copy.subject.description.services},
+        duration_s=0.0,
+        operations=Operations(attempted=0, ok=0, failed=0, unknown=0),
+        faults=(),
+        verdicts=(),
+        metrics={},
+        wall_s=round((time.time_ns() - copy.made) / 1e9, 3),
+        interrupted=copy.is_interrupted,
+        environment=environment(),
+    )
+
+
+def _reached(copy: Copy) -> Reached:
+    tables = {table: list[str]() for table in copy.tables if not _OF_THE_SCHEMA.search(table)}
+    for write in copy.writes:
         for table in tables.keys() & _tables_written_by(write):
             tables[table].append(write.name)
     return Reached(
-        writes=tuple(write.name for write in lab.writes),
+        writes=tuple(write.name for write in copy.writes),
         tables={table: tuple(writes) for table, writes in tables.items()},
     )
 
@@ -72,9 +89,9 @@ def _tables_written_by(write: Shown) -> set[str]:
     return filled | {change.table for change in write.seen.changes}
 
 
-def with_timers_reached(found: Diagnosis, lab: JourneyLab) -> Diagnosis:
+def with_timers_reached(found: Diagnosis, copy: Copy) -> Diagnosis:
     """The record after time has passed.  A program whose timer has worked is no longer untested."""
-    left = [name for name in found.unreached if name not in lab.stage.clock.at_work]
+    left = [name for name in found.unreached if name not in copy.at_work]
     outdated = [*_about_unreached(found.unreached)]
     if len(left) == len(found.unreached):
         return found
@@ -82,8 +99,8 @@ def with_timers_reached(found: Diagnosis, lab: JourneyLab) -> Diagnosis:
     return replace(found, unreached=tuple(left), remarks=(*remarks, *_about_unreached(left)))
 
 
-def _part(subject: Subject, name: str) -> Part:
-    service, started = subject.services[name], subject.programs[f"{name}-0"].started
+def _part(copy: Copy, name: str) -> Part:
+    service, started = copy.subject.services[name], copy.subject.programs[f"{name}-0"].started
     return Part(
         name=name,
         what=service.what,
@@ -93,26 +110,26 @@ def _part(subject: Subject, name: str) -> Part:
     )
 
 
-def _dropped(lab: JourneyLab, routes: Collection[str]) -> Iterator[tuple[str, str]]:
+def _dropped(copy: Copy, routes: Collection[str]) -> Iterator[tuple[str, str]]:
     """The steps that have failed without any fault, and whose routes the table of writes lacks."""
-    for played, why in failures_among(lab.playing.steps):
+    for played, why in copy.playing.failures():
         if route_of(played.shown.name) not in routes:
             yield played.shown.name, why
-    working = {step.name for step in lab.journey.shown if step.seen.answers[0].accepted}
-    for step in lab.journey.shown:
+    working = {step.name for step in copy.journey.shown if step.seen.answers[0].accepted}
+    for step in copy.journey.shown:
         is_known = step.name in working or route_of(step.name) in routes
         if step.response.status >= 500 and not step.is_read and not is_known:
             yield step.name, f"it gets {step.response.status} even without a fault"
 
 
-def _unreached(lab: JourneyLab) -> list[str]:
+def _unreached(copy: Copy) -> list[str]:
     """The user's programs that took no part in any step, such as a consumer that got no message."""
-    subject, services, shown = lab.subject, lab.visitor.services, lab.journey.shown
+    subject, services, shown = copy.subject, copy.observer.services, copy.journey.shown
     calls = [timed.call for step in shown for seen in step.samples for timed in seen.calls]
     reached = {name for call in calls for name in (call.caller, call.callee)}
     reached |= {services.get(f"{step.service}-0", "") for step in shown}
     reached |= {name for step in shown for change in step.seen.changes for name in change.store.split("+")}
-    reached |= lab.stage.clock.at_work
+    reached |= copy.at_work
     own = (name for name in subject.parts if not subject.services[name].what)
     programs = (name for name in own if not is_dashboard(subject.services[name]))
     return [name for name in programs if not {name, services[f"{name}-0"]} & reached]

@@ -20,9 +20,9 @@ from typing import Any, Generic, NamedTuple, TypeVar
 import msgspec
 import psutil
 
+from polyarch.diagnosis.copy.project_lock import locking
 from polyarch.diagnosis.engine.ledger import Entry
 from polyarch.diagnosis.findings.record import Finding
-from polyarch.diagnosis.lab.project_lock import locking
 from polyarch.experiment.workers.background import Tell, forked
 
 T = TypeVar("T")

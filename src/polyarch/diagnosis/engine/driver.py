@@ -2,24 +2,29 @@
 
 from __future__ import annotations
 
-import functools
 import time
 from collections.abc import Callable, Generator, Iterator, Sequence
-from typing import Any, TypeAlias, TypeVar, cast
+from typing import Any, Protocol, TypeAlias, TypeVar, cast
 
 from msgspec.structs import replace
 
+from polyarch.diagnosis.copy.copy import Copy
+from polyarch.diagnosis.copy.durations import GRACE
+from polyarch.diagnosis.copy.scenario import (
+    TOO_LATE,
+    CannotTry,
+    ComparePages,
+    Run,
+    Sample,
+    Step,
+    Steps,
+    Unreadable,
+)
 from polyarch.diagnosis.engine import steps
 from polyarch.diagnosis.engine.experiment import WORKS, Experiment, NotApplicable
 from polyarch.diagnosis.engine.ledger import Entry, Ledger
+from polyarch.diagnosis.engine.sequels import nearby_pages, rest_of_the_journey
 from polyarch.diagnosis.findings.record import Finding
-from polyarch.diagnosis.lab.instances.steps import CannotTry
-from polyarch.diagnosis.lab.journeys.sequels import nearby_pages, rest_of_the_journey
-from polyarch.diagnosis.lab.lab import Lab, RequestLab
-from polyarch.diagnosis.lab.runner.changes import Unreadable
-from polyarch.diagnosis.lab.runner.plans import Patience
-from polyarch.diagnosis.lab.steps import ComparePages, Observe, Reference, Step, Steps
-from polyarch.diagnosis.lab.time_limit import GRACE, TOO_LATE
 from polyarch.diagnosis.oracle.checkers.pages import consequence
 from polyarch.diagnosis.oracle.observation import Observation
 
@@ -28,12 +33,32 @@ Pausing: TypeAlias = Generator[Any, None, T]
 """Work that stops before each observation."""
 
 
+class Performer(Protocol):
+    """A running system: a copy with its journey, or one under a load."""
+
+    doing: str
+    """What the user is told that the steps are for."""
+
+    @property
+    def obstacle(self) -> str:
+        """Why it can make no further experiment; empty if it can."""
+
+    def perform[R](self, step: Step[R]) -> R:
+        """Take one step."""
+
+    def rest(self) -> None:
+        """Remove what an experiment has added to the system."""
+
+    def wait(self, why: str) -> None:
+        """Let the system run on for a moment."""
+
+
 class Driver:
-    """The one loop between experiments and the lab."""
+    """The one loop between experiments and a running system."""
 
     def __init__(
         self,
-        lab: Lab,
+        system: Performer,
         ledger: Ledger,
         *,
         deadline: float,
@@ -42,13 +67,13 @@ class Driver:
         schedule: Callable[[Sequence[Experiment]], None],
     ) -> None:
         """``deadline``: the monotonic time from which on an experiment only confirms what it has seen."""
-        self.lab, self.ledger, self.deadline = lab, ledger, deadline
+        self.system, self.ledger, self.deadline = system, ledger, deadline
         self.is_thorough, self.announce, self.schedule = is_thorough, announce, schedule
 
     def progress(self, experiment: Experiment, entry: Entry) -> Iterator[None]:
         """Run an experiment.  It stops before each observation, where it may give way to another."""
         entry.has_begun = True
-        self.lab.doing = experiment.label or self.lab.doing
+        self.system.doing = experiment.label or self.system.doing
         try:
             entry.conclusion = yield from self._pausing(experiment.run(), entry)
         except CannotTry as why:
@@ -68,7 +93,7 @@ class Driver:
 
     def _pausing(self, wanted: Steps[T], entry: Entry, *, is_confirming: bool = False) -> Pausing[T]:
         def take(step: Step[Any]) -> Pausing[object]:
-            if isinstance(step, Observe | Reference | steps.Confirm):
+            if isinstance(step, Run | Sample | steps.Confirm):
                 yield
             if isinstance(step, steps.Confirm):
                 return (yield from self._confirm(step, entry))
@@ -76,7 +101,7 @@ class Driver:
                 return self._book(step, entry)
             if step.is_new_work and not is_confirming and (why := self.obstacle):
                 raise Unreadable(why)
-            return self._in_the_lab(step, entry)
+            return self._on_the_system(step, entry)
 
         return steps.intercepted(wanted, take)
 
@@ -102,55 +127,47 @@ class Driver:
                 return inner
         return None
 
-    def _in_the_lab(self, step: Step[Any], entry: Entry) -> object:
+    def _on_the_system(self, step: Step[Any], entry: Entry) -> object:
         match step:
-            case Observe():
-                return self._observe(step, entry)
-            case Reference(plan):
-                usual = self.lab.perform(step)
-                entry.observed(plan, cast("RequestLab", self.lab).references.samples(plan)[-1])
+            case Run():
+                return self._run(step, entry)
+            case Sample(scenario):
+                usual = self.system.perform(step)
+                entry.observed(scenario, cast("Copy", self.system).samples.of(scenario)[-1])
                 return usual
             case ComparePages() if self._is_past_the_grace:
                 return None
-        return self.lab.perform(step)
+        return self.system.perform(step)
 
     @property
     def obstacle(self) -> str:
         """Why no further work may begin; empty if it may."""
-        return self.lab.obstacle or (TOO_LATE if time.monotonic() >= self.deadline else "")
+        return self.system.obstacle or (TOO_LATE if time.monotonic() >= self.deadline else "")
 
     @property
     def _is_past_the_grace(self) -> bool:
         return time.monotonic() > self.deadline + GRACE
 
-    def _observe(self, step: Observe, entry: Entry) -> Observation:
+    def _run(self, step: Run, entry: Entry) -> Observation:
         if self._is_past_the_grace:
-            seen = Observation(aims=step.plan.aims, hit=False, gap=TOO_LATE)
+            seen = Observation(aims=step.scenario.aims, hit=False, gap=TOO_LATE)
         else:
-            patience = functools.partial(self._within_the_limit, step.patience)
-            seen = self.lab.perform(Observe(step.plan, patience, step.sequel))
-        entry.observed(step.plan, seen)
+            seen = self.system.perform(step)
+        entry.observed(step.scenario, seen)
         return seen
-
-    def _within_the_limit(self, patience: Patience, seen: Observation) -> float:
-        """A wait that is cut short is a gap, because the missing work might still have come."""
-        seconds = patience(seen)
-        if seconds and self._is_past_the_grace:
-            raise Unreadable(TOO_LATE)
-        return seconds
 
     def _confirm(self, step: steps.Confirm, entry: Entry) -> Pausing[Finding | None]:
         """The whole journey takes long, so a quick run reads only the pages around the request."""
         later, goes_on = step.later, bool(step.references) and self.is_thorough
         if later is None:
-            later = rest_of_the_journey(step.plan) if goes_on else nearby_pages(step.plan.sent[0].request)
-        seen = self._observe(Observe(step.plan, step.patience, lambda _: later), entry)
+            later = rest_of_the_journey(step.scenario) if goes_on else nearby_pages(step.scenario.first)
+        seen = self._run(Run(step.scenario.going_on(later), is_confirmation=True), entry)
         finding = yield from self._pausing(step.judge(seen), entry, is_confirming=True)
         if finding is None:
             entry.gaps += step.otherwise
             return None
         if goes_on and seen.pages:
-            differences = self.lab.perform(ComparePages(step.references, later, seen))
+            differences = self.system.perform(ComparePages(step.references, later, seen))
             if differences is not None:
                 finding = replace(finding, afterwards=consequence(differences, seen))
         self._report(finding, entry)

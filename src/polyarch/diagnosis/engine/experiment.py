@@ -6,7 +6,7 @@ import dataclasses
 from collections.abc import Callable
 from typing import NamedTuple
 
-from polyarch.diagnosis.lab.steps import Steps
+from polyarch.diagnosis.copy.scenario import Steps
 
 WORKS = "works"
 """The one column of the tables of architectures and of upgrades."""

@@ -11,13 +11,12 @@ from typing import NamedTuple, cast
 
 import psutil
 
+from polyarch.diagnosis.copy.copy import Copy, Source
+from polyarch.diagnosis.copy.journey import Shown
+from polyarch.diagnosis.copy.recording.mirror import Relayed, mirror, remember_secrets
+from polyarch.diagnosis.copy.recording.recorder import Recorder
 from polyarch.diagnosis.engine.copies import LOOK, Share, Topic, shared
 from polyarch.diagnosis.engine.scope import Scope
-from polyarch.diagnosis.lab.journey_lab import JourneyLab, Source
-from polyarch.diagnosis.lab.journeys.mirror import Relayed, mirror, remember_secrets
-from polyarch.diagnosis.lab.journeys.safety import way_out
-from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.journeys.watching import Watcher
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.workers.pool import can_fork, cores
 from polyarch.own_systems.description.invariants import invariants_in
@@ -79,11 +78,11 @@ def copies_for(question: Question, source: Source, scope: Scope, examine: Examin
             return
         share.join()
 
-        async def people(watcher: Watcher) -> None:
+        async def people(recorder: Recorder) -> None:
             try:
-                await mirror(watcher, _steps(share))
+                await mirror(recorder, _steps(share))
             finally:
-                remember_secrets(watcher)
+                remember_secrets(recorder)
 
         examine(
             for_a_further_copy(question, started.logs, share),
@@ -95,13 +94,13 @@ def copies_for(question: Question, source: Source, scope: Scope, examine: Examin
         yield share
 
 
-def lead(lab: JourneyLab, share: Share, *, mostly_waits: bool = False) -> None:
+def lead(copy: Copy, share: Share, *, mostly_waits: bool = False) -> None:
     """Before the journey: let the further copies follow the first.  Copies must not meet, so a system that
     reaches anything outside its run stays alone."""
-    subject = lab.subject
+    subject = copy.subject
     if share.number:
         return
-    if way_out(subject.sandbox):
+    if copy.way_out:
         share.stay_alone()
         return
     own = [name for name in subject.parts if not subject.services[name].what]
@@ -113,17 +112,17 @@ def lead(lab: JourneyLab, share: Share, *, mostly_waits: bool = False) -> None:
         )
 
     def end() -> None:
-        share.keeps_all = lab.watcher.was_bypassed  # the others lack that data
-        share.say(_ENDED, lab.ended)
+        share.keeps_all = copy.recorder.was_bypassed  # the others lack that data
+        share.say(_ENDED, copy.ended)
 
-    lab.watcher.after_relaying, lab.after_the_journey = relay, end
+    copy.recorder.after_relaying, copy.after_the_journey = relay, end
 
 
-def deadline_of(lab: JourneyLab, share: Share, scope: Scope) -> float:
+def deadline_of(copy: Copy, share: Share, scope: Scope) -> float:
     """The monotonic time from which on no experiment begins.  The limit counts from the end of the first
     copy's journey, and includes the time to save what people have shown."""
-    ended = share.awaited(_ENDED) if share.number else lab.ended
-    saving = _SAVING * len(lab.journey.shown) if lab.source.people else 0.0
+    ended = share.awaited(_ENDED) if share.number else copy.ended
+    saving = _SAVING * len(copy.journey.shown) if copy.source.people else 0.0
     return ended + max(scope.seconds - saving, scope.seconds / 2)
 
 

@@ -8,10 +8,9 @@ from collections.abc import Collection, Iterable, Iterator
 
 from msgspec.structs import replace
 
+from polyarch.diagnosis.copy.scenario import TOO_LATE, Scenario
 from polyarch.diagnosis.engine.experiment import Cell, Conclusion, Experiment, Finished, NotApplicable
 from polyarch.diagnosis.findings.record import Finding, Moved
-from polyarch.diagnosis.lab.runner.plans import Plan
-from polyarch.diagnosis.lab.time_limit import TOO_LATE
 from polyarch.diagnosis.oracle.call_records import Calls, Gap
 from polyarch.diagnosis.oracle.observation import Observation
 from polyarch.diagnosis.oracle.outages import counted
@@ -35,7 +34,7 @@ class Entry:
     """Why it has no conclusion, if that is known."""
     has_evidence: bool = False
     flaws: dict[int, tuple[list[str], str]] = dataclasses.field(default_factory=dict)
-    """By plan: its requests, and why its latest observation rules nothing out."""
+    """By scenario: its requests, and why its latest observation rules nothing out."""
     gaps: list[Gap] = dataclasses.field(default_factory=list)
     withheld: list[str] = dataclasses.field(default_factory=list)
     conditions: list[str] = dataclasses.field(default_factory=list)
@@ -44,20 +43,21 @@ class Entry:
     findings: list[Finding] = dataclasses.field(default_factory=list)
     seconds: float = 0.0
 
-    def observed(self, plan: Plan, seen: Observation) -> None:
+    def observed(self, scenario: Scenario, seen: Observation) -> None:
         """Whether a fault that has missed its call matters is for the experiment to say."""
-        requests = [sent.request.name for sent in plan.sent]
+        requests = [request.name for request in scenario.requests]
+        key = hash(scenario.going_on(()))
         if why := seen.gap or seen.caveat:
-            self.flaws[hash(plan)] = requests, why
+            self.flaws[key] = requests, why
         elif seen.hit:
-            self.flaws.pop(hash(plan), None)
+            self.flaws.pop(key, None)
             self.has_evidence = True
-        elif not plan.aims:
-            self.flaws[hash(plan)] = requests, "it could not be sent again"
+        elif not scenario.faults:
+            self.flaws[key] = requests, "it could not be sent again"
 
     @property
     def is_judged(self) -> bool:
-        """Whether it has observed a plan, and has judged that."""
+        """Whether it has observed a scenario, and has judged that."""
         return isinstance(self.conclusion, Finished) and self.has_evidence
 
     @property

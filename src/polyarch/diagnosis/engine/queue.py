@@ -9,14 +9,12 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from typing import TypeVar
 
+from polyarch.diagnosis.copy.scenario import TOO_LATE, Steps
 from polyarch.diagnosis.engine.copies import Share
-from polyarch.diagnosis.engine.driver import Driver
+from polyarch.diagnosis.engine.driver import Driver, Performer
 from polyarch.diagnosis.engine.experiment import Experiment
 from polyarch.diagnosis.engine.ledger import ENDED_EARLY, Entry, Ledger
 from polyarch.diagnosis.findings.record import Finding
-from polyarch.diagnosis.lab.lab import Lab
-from polyarch.diagnosis.lab.steps import Steps
-from polyarch.diagnosis.lab.time_limit import TOO_LATE
 
 T = TypeVar("T")
 _SLICES = 30
@@ -61,17 +59,17 @@ class Engine:
             experiments = [experiment for experiment in experiments if experiment.group in offered]
         self._schedule(experiments)
 
-    def run(self, lab: Lab, meanwhile: Callable[[], None] = lambda: None) -> None:
-        """Make the planned experiments, as far as this lab can.  The first copy then makes those that the
+    def run(self, system: Performer, meanwhile: Callable[[], None] = lambda: None) -> None:
+        """Make the planned experiments, as far as this system can.  The first copy then makes those that the
         others have left.  It calls ``meanwhile`` before it waits for them."""
-        driver, left = self._driver(lab), self.deadline - time.monotonic()
+        driver, left = self._driver(system), self.deadline - time.monotonic()
         self._slice = min(max(left / _SLICES, _SHORTEST_SLICE), _LONGEST_SLICE)
         is_used_up = self._work_off(driver)
         if self._is_alone or self.share.number:
             return
 
         def idle() -> None:
-            lab.wait("waiting for the other copies")
+            system.wait("waiting for the other copies")
             self._pass_on_findings()
 
         meanwhile()
@@ -81,9 +79,9 @@ class Engine:
         if not is_used_up:
             self._work_off(driver)
 
-    def follow(self, lab: Lab, steps: Steps[T]) -> T:
+    def follow(self, system: Performer, steps: Steps[T]) -> T:
         """Perform steps that decide no cell, and return their result."""
-        return self._driver(lab).follow(steps, Entry())
+        return self._driver(system).follow(steps, Entry())
 
     def interrupt(self) -> None:
         """Pass Ctrl-C on, and enter what the other copies have so far."""
@@ -109,9 +107,9 @@ class Engine:
             return "the run was interrupted"
         return TOO_LATE if time.monotonic() >= self.deadline else ENDED_EARLY
 
-    def _driver(self, lab: Lab) -> Driver:
+    def _driver(self, system: Performer) -> Driver:
         return Driver(
-            lab,
+            system,
             self.ledger,
             deadline=self.deadline,
             is_thorough=self.is_thorough,
@@ -140,7 +138,7 @@ class Engine:
                 self._passed_over[experiment.key] = self._waiting.pop(experiment.key)
             elif self._advance(driver, job):
                 self._conclude(job)
-                driver.lab.rest()
+                driver.system.rest()
                 self.after(experiment)
                 if experiment.uses_up_its_copy:
                     return True

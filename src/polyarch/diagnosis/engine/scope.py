@@ -8,10 +8,10 @@ import os
 from collections.abc import Callable, Sequence
 
 from polyarch.core.durations import parse_duration
+from polyarch.diagnosis.copy.journey import Request
 from polyarch.diagnosis.findings.of_outages import Repeat
 from polyarch.diagnosis.findings.record import Diagnosis
 from polyarch.diagnosis.findings.request_names import is_called
-from polyarch.diagnosis.lab.runner.learning import Request
 from polyarch.diagnosis.oracle.aims import (
     AT_A_CALL,
     BETWEEN_SERVICES,

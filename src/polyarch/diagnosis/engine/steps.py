@@ -1,4 +1,4 @@
-"""What an experiment can ask of the engine.  All other steps go to the lab."""
+"""What an experiment can ask of the engine.  All other steps go to the system."""
 
 from __future__ import annotations
 
@@ -6,14 +6,11 @@ import dataclasses
 from collections.abc import Callable, Sequence
 from typing import Any, TypeVar
 
+from polyarch.diagnosis.copy.journey import Request
+from polyarch.diagnosis.copy.scenario import NoStart, Scenario, Step, Steps, Unreadable
 from polyarch.diagnosis.engine.experiment import Experiment
 from polyarch.diagnosis.engine.ledger import Entry
 from polyarch.diagnosis.findings.record import Finding
-from polyarch.diagnosis.lab.instances.steps import NoStart
-from polyarch.diagnosis.lab.runner.changes import Unreadable
-from polyarch.diagnosis.lab.runner.learning import Request
-from polyarch.diagnosis.lab.runner.plans import Patience, Plan, no_patience
-from polyarch.diagnosis.lab.steps import Step, Steps
 from polyarch.diagnosis.oracle.call_records import Gap
 from polyarch.diagnosis.oracle.observation import Observation
 from polyarch.runtimes.component import ComponentError
@@ -25,15 +22,14 @@ OBSTACLES = Unreadable, NoStart, ComponentError
 
 @dataclasses.dataclass(frozen=True)
 class Confirm(Step[Finding | None]):
-    """Repeat a plan whose result was wrong.  What ``judge`` finds in the repetition is reported."""
+    """Repeat a scenario whose result was wrong.  What ``judge`` finds in the repetition is reported."""
 
-    plan: Plan
+    scenario: Scenario
     judge: Callable[[Observation], Steps[Finding | None]]
     otherwise: Sequence[Gap]
     """What stays open if it finds nothing."""
-    patience: Patience = no_patience
-    references: Sequence[Plan] = ()
-    """The undisturbed plans with which the later pages are compared."""
+    references: Sequence[Scenario] = ()
+    """The undisturbed scenarios with which the later pages are compared."""
     later: Sequence[Request] | None = None
     """The steps with which the journey goes on, if ``judge`` compares their pages itself."""
 

@@ -17,6 +17,9 @@ from typing import NamedTuple
 
 import msgspec
 
+from polyarch.diagnosis.copy.invariants import Invariants
+from polyarch.diagnosis.copy.recording.safety import way_out
+from polyarch.diagnosis.copy.scenario import TOO_LATE
 from polyarch.diagnosis.engine.copies import MOST, Share, Topic, affordable, shared
 from polyarch.diagnosis.engine.experiment import Experiment
 from polyarch.diagnosis.engine.journey_copies import for_a_further_copy
@@ -25,16 +28,13 @@ from polyarch.diagnosis.engine.scope import Scope
 from polyarch.diagnosis.findings.of_outages import Findings
 from polyarch.diagnosis.findings.outside import Outside
 from polyarch.diagnosis.findings.record import Costs, Diagnosis
-from polyarch.diagnosis.lab.invariants import Invariants
-from polyarch.diagnosis.lab.journeys.safety import way_out
-from polyarch.diagnosis.lab.load.users import Scripted, Users
-from polyarch.diagnosis.lab.time_limit import TOO_LATE
 from polyarch.diagnosis.oracle.usual.costs import service_of
 from polyarch.diagnosis.oracle.usual.system import UsualSystem
 from polyarch.diagnosis.oracle.ways import EVENTS, POWER, USUAL
 from polyarch.diagnosis.outages.caveats import Caveats
 from polyarch.diagnosis.outages.joining import NOTHING_APPLIES
 from polyarch.diagnosis.outages.judging import Judge
+from polyarch.diagnosis.outages.load.users import Scripted, Users
 from polyarch.diagnosis.outages.load_lab import LoadLab
 from polyarch.diagnosis.outages.runner.audits import Auditor
 from polyarch.diagnosis.outages.runner.control import ControlRun
@@ -320,7 +320,7 @@ class Examiner(Auditor):
         self.outside = self._look_outside()
         self.findings = Findings(self.subject, self.scope.repeat, list(usual.fronts), usual.links)
         self.judge = Judge(self.findings, self.runner.loads, self.scope)
-        self.invariants = Invariants(self.trial, self.stores, self.scope.repeat)
+        self.invariants = Invariants(self.stores, self.scope.repeat)
         self.lab = LoadLab(self.runner, self.invariants, self)
         self.parts = WholeParts(self.lab, self.judge, self.scope, self.remarks)
 

@@ -27,12 +27,10 @@ from polyarch.core.control import Experimenter
 from polyarch.core.records import Record
 from polyarch.diagnosis.checks.writes.examination import examine_writes
 from polyarch.diagnosis.checks.writes.results import NO_WRITE
+from polyarch.diagnosis.copy.copy import Source
 from polyarch.diagnosis.engine.scope import Scope
 from polyarch.diagnosis.findings.gate import OUT_OF_TIME
 from polyarch.diagnosis.findings.record import INVARIANT, Diagnosis, Finding
-from polyarch.diagnosis.lab.journey_lab import Source
-from polyarch.diagnosis.lab.load.users import Scripted
-from polyarch.diagnosis.lab.runner.plans import Fault, LoadPlan
 from polyarch.diagnosis.oracle.aims import AT_A_CALL, Aim, parse_call
 from polyarch.diagnosis.oracle.call_records import UNJUDGED, Calls, RequestCalls, Struck
 from polyarch.diagnosis.oracle.checkers.verdicts import verdict_on
@@ -41,7 +39,9 @@ from polyarch.diagnosis.oracle.usual.costs import service_of
 from polyarch.diagnosis.oracle.usual.reach import Proof
 from polyarch.diagnosis.outages.diagnose import Examiner
 from polyarch.diagnosis.outages.joining import joined_calls
+from polyarch.diagnosis.outages.load.users import Scripted
 from polyarch.diagnosis.outages.load_lab import Break
+from polyarch.diagnosis.outages.plans import Fault, LoadPlan
 from polyarch.diagnosis.outages.runner.schedules import PROMISES, Saved, draw, suspect
 from polyarch.diagnosis.outages.totals import calls_under_load
 from polyarch.experiment.interrupts import Interrupted

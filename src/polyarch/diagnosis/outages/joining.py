@@ -10,10 +10,10 @@ from msgspec.structs import replace
 from polyarch.core import Verdict
 from polyarch.diagnosis.checks.journey_record import UNREACHED
 from polyarch.diagnosis.checks.writes.results import NO_WRITE
+from polyarch.diagnosis.copy.invariants import NO_FAULT
 from polyarch.diagnosis.findings.baseline import LOST_VERDICTS
 from polyarch.diagnosis.findings.merging import combined, ranked
 from polyarch.diagnosis.findings.record import REPEATED_AMOUNT, Diagnosis
-from polyarch.diagnosis.lab.invariants import NO_FAULT
 from polyarch.diagnosis.oracle.call_records import Calls, RequestCalls
 from polyarch.own_systems.requests.job import CONFIRMED, ONCE
 from polyarch.runtimes.links.protocols.names import may_write

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import dataclasses
-from typing import Any
+from typing import cast
 
-from polyarch.diagnosis.lab.invariants import Invariants
-from polyarch.diagnosis.lab.lab import Lab
-from polyarch.diagnosis.lab.runner.plans import LoadPlan
-from polyarch.diagnosis.lab.steps import Step
+from polyarch.diagnosis.copy.durations import BRIEF
+from polyarch.diagnosis.copy.invariants import Invariants
+from polyarch.diagnosis.copy.polling import pause
+from polyarch.diagnosis.copy.scenario import Step
 from polyarch.diagnosis.oracle.outages import Observed
+from polyarch.diagnosis.outages.plans import LoadPlan
 from polyarch.diagnosis.outages.runner.audits import Auditor
 from polyarch.diagnosis.outages.runner.perform import Runner
 
@@ -30,25 +31,31 @@ class Audit(Step[None]):
     seen: Observed
 
 
-class LoadLab(Lab):
+class LoadLab:
     """Nothing is rewound in it, since the audits must find all that the load has written."""
 
     def __init__(self, runner: Runner, invariants: Invariants, auditor: Auditor) -> None:
-        super().__init__(runner.trial, runner.visitor, invariants)
+        self.invariants, self.doing = invariants, ""
         self.runner, self.auditor = runner, auditor
 
     @property
     def obstacle(self) -> str:
         return "" if self.runner.load.usual else "no request works any more"
 
-    def _result_of(self, step: Step[Any]) -> object:
-        match step:
-            case Break(plan):
-                seen = self.runner.perform(plan).outage
-                self.auditor.check_machines()
-                return seen
-            case Audit(seen):
-                self.auditor.look_for_work(seen)
-            case _:
-                return super()._result_of(step)
-        return None
+    def perform[T](self, step: Step[T]) -> T:
+        """Take one step."""
+        if isinstance(step, Audit):
+            self.auditor.look_for_work(step.seen)
+            return cast("T", None)
+        assert isinstance(step, Break)
+        seen = self.runner.perform(step.plan).outage
+        self.auditor.check_machines()
+        return cast("T", seen)
+
+    def rest(self) -> None:
+        """Its experiments add nothing to the system."""
+
+    def wait(self, why: str) -> None:
+        """Let the system run on for a moment."""
+        self.runner.trial.phase(why)
+        self.runner.visitor.subject.wait(lambda: pause(BRIEF))

@@ -10,22 +10,23 @@ from msgspec.structs import replace
 
 from polyarch.core import Done, Failure, Verdict
 from polyarch.core.control import Experimenter
+from polyarch.diagnosis.copy.invariants import Invariants
+from polyarch.diagnosis.copy.journey import names_a_write
+from polyarch.diagnosis.copy.observing.stores import Stores
+from polyarch.diagnosis.copy.scenario import Unreadable
 from polyarch.diagnosis.findings.baseline import judged
 from polyarch.diagnosis.findings.gate import accepting, is_ignored
 from polyarch.diagnosis.findings.outside import gaps_outside
 from polyarch.diagnosis.findings.record import Finding, Kind
-from polyarch.diagnosis.lab.invariants import Invariants
-from polyarch.diagnosis.lab.load.users import Scripted
-from polyarch.diagnosis.lab.runner.changes import Unreadable
-from polyarch.diagnosis.lab.runner.learning import IDLE, Learner, names_a_write
-from polyarch.diagnosis.lab.runner.visits import Visitor
-from polyarch.diagnosis.lab.stores import Stores
-from polyarch.diagnosis.lab.subject import Subject, awaited
 from polyarch.diagnosis.oracle.call_records import PROMISED, Gap
 from polyarch.diagnosis.oracle.checkers.verdicts import verdict_on
 from polyarch.diagnosis.oracle.outages import counted
+from polyarch.diagnosis.outages.load.users import Scripted
 from polyarch.diagnosis.outages.runner.late_work import LONGEST, LateWork
+from polyarch.diagnosis.outages.runner.learning import IDLE, Learner
 from polyarch.diagnosis.outages.runner.loads import Loads
+from polyarch.diagnosis.outages.runner.visits import Visitor
+from polyarch.diagnosis.outages.subject import Subject, awaited
 from polyarch.diagnosis.outages.totals import writes_of_visits
 from polyarch.experiment.load.generator import Load, LoadResult
 from polyarch.experiment.results.run import RunRecord
@@ -115,7 +116,7 @@ class OwnTrial(Trial):
             verdicts = [late if left and one.name == CONFIRMED and one.broken else one for one in verdicts]
         if self.loads is not None:
             verdicts = self._with_totals(self.loads, history, verdicts)
-        invariants = Invariants(self, stores)
+        invariants = Invariants(stores)
         invariants.look(invariants.blame("", "", "After the load"))
         return [*verdicts, *invariants.verdicts()], metrics
 

@@ -6,14 +6,15 @@ import json
 from collections.abc import Callable, Iterator
 
 from polyarch.diagnosis.checks.writes.calls.coverage import accounted, of_request
+from polyarch.diagnosis.copy.journey import Request
 from polyarch.diagnosis.findings.gate import ACCEPTS
 from polyarch.diagnosis.findings.merging import UNMATCHED
-from polyarch.diagnosis.lab.runner.learning import Learner, Request
 from polyarch.diagnosis.oracle.call_records import PROMISED, Calls, Gap, Writes
 from polyarch.diagnosis.oracle.checkers.accounting import Write
 from polyarch.diagnosis.oracle.checkers.loads import LoadChecker
 from polyarch.diagnosis.oracle.observation import Observation
 from polyarch.diagnosis.oracle.usual.facts import Place, facts_of
+from polyarch.diagnosis.outages.runner.learning import Learner
 from polyarch.diagnosis.outages.runner.perform import Runner
 
 

@@ -17,8 +17,8 @@ from httptools import HttpParserError, HttpParserUpgrade, HttpRequestParser, Htt
 
 from polyarch.core import Done, Response
 from polyarch.core.control import Experimenter
-from polyarch.diagnosis.lab.load.users import Users
-from polyarch.diagnosis.lab.subject import Subject, awaited
+from polyarch.diagnosis.outages.load.users import Users
+from polyarch.diagnosis.outages.subject import Subject, awaited
 from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.requests.shapes import ERROR_ANSWER, Shape, Shapes, shape_of
 from polyarch.own_systems.requests.statuses import EVENTS, Statuses, place_of, words_of
@@ -61,7 +61,7 @@ class Traffic(Users):
         self._thread.start()  # a loop of its own, since the session's pauses between experiments
         self._server = asyncio.run_coroutine_threadsafe(self._listen(str(door)), self._loop).result()
         address = f"http://127.0.0.1:{self._server.sockets[0].getsockname()[1]}"
-        janitor = self.subject.session.home.janitor
+        janitor = self.subject.janitor
         status, begin = janitor.folder / "traffic-status", x.now
         words = ("/bin/sh", "-c", _AGAIN, self.command, status)
         await awaited(janitor.spawn(words, log=self.log, env={"POLYARCH_URL": address}, cwd=Path.cwd()))

@@ -7,18 +7,18 @@ import functools
 import time
 from collections import Counter
 
+from polyarch.diagnosis.copy.scenario import Steps
 from polyarch.diagnosis.engine.experiment import Conclusion, Experiment, Finished
 from polyarch.diagnosis.engine.scope import Scope
 from polyarch.diagnosis.findings.outside import Outside
 from polyarch.diagnosis.findings.record import Finding
-from polyarch.diagnosis.lab.load.users import Scripted
-from polyarch.diagnosis.lab.runner.plans import LoadPlan
-from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.outages import Observed
 from polyarch.diagnosis.oracle.usual.topology import Topology
 from polyarch.diagnosis.oracle.ways import EVENTS, LATE_START, OF_SINGLE_CALLS, POWER, REFUSALS, WAYS, kills
 from polyarch.diagnosis.outages.judging import Judge
+from polyarch.diagnosis.outages.load.users import Scripted
 from polyarch.diagnosis.outages.load_lab import Audit, Break, LoadLab
+from polyarch.diagnosis.outages.plans import LoadPlan
 from polyarch.diagnosis.outages.power import stores_to_cut
 from polyarch.diagnosis.outages.runner.events import applies
 from polyarch.diagnosis.outages.runner.steady import SteadyLoad
@@ -70,7 +70,7 @@ class WholeParts:
 
     def __init__(self, lab: LoadLab, judge: Judge, scope: Scope, remarks: list[str]) -> None:
         """It adds to ``remarks`` what has happened only once."""
-        self.lab, self.load, self.trial = lab, lab.runner.load, lab.trial
+        self.lab, self.load, self.trial = lab, lab.runner.load, lab.runner.trial
         self.auditor, self.judge, self.scope, self.remarks = lab.auditor, judge, scope, remarks
         self.power_cuts: list[tuple[Observed, list[Finding]]] = []
         self.workers_unchecked = False

@@ -13,6 +13,8 @@ from pathlib import Path
 from polyarch.core.listing import items_of
 from polyarch.core.printable import printable
 
+LONGEST_CAUSE = 300
+"""The characters of an error that are quoted."""
 _KEPT = 20
 """Number of runs whose logs stay in the cache."""
 _MARK = ".polyarch-logs"

@@ -139,8 +139,6 @@ class Requests(Job):
     ask: str = parameter("", "requests, one a line: GET /order/{1-100}; or a file that has them")
     final: str = parameter("", "a request whose answer names all that has been done")
 
-    leaves_the_setup = False
-    """Whether somebody else performs the setup, in order to watch it."""
     for_a_load: Script | None = None
     """A journey whose steps a load repeats, if nobody has written any visits."""
     follows_the_journey = False
@@ -275,8 +273,7 @@ class Requests(Job):
         """Perform the setup, and report each step."""
         if self.secrets:
             await client.know(self.secrets)
-        if not self.leaves_the_setup:
-            await perform(self.setup, client, sandbox, phase)
+        await perform(self.setup, client, sandbox, phase)
         if self.usual_answers is not None:
             await client.judge_by(self.usual_answers)
 

@@ -334,14 +334,6 @@ class User(Node, Asking):
         """Give these values to the setup, and so to all new users."""
         self.logins.setup.values.update(values)
 
-    @rpc
-    async def share_setup(self, cookies: dict[str, str], values: dict[str, str]) -> list[dict[str, str]]:
-        """Add what a setup has got that was performed elsewhere.  Returns all its cookies and values."""
-        setup = self.logins.setup
-        setup.cookies.update(cookies)
-        setup.values.update(values)
-        return [setup.cookies, setup.values]
-
     @rpc(timeout=_SEVERAL)
     async def log_in_again(self) -> bool:
         """Repeat the setup's login, and return whether that has succeeded."""

@@ -70,3 +70,11 @@ class Runner:
             raise KeyboardInterrupt
         self._task.cancel()
         self.get_loop().call_soon_threadsafe(lambda: None)  # it may be waiting for its sockets
+
+
+def hear_interrupts() -> None:
+    """Restore the handler for interrupts: a shell without job control makes background processes ignore
+    them."""
+    ignored = signal.getsignal(signal.SIGINT) is signal.SIG_IGN
+    if ignored and threading.current_thread() is threading.main_thread():
+        signal.signal(signal.SIGINT, signal.default_int_handler)

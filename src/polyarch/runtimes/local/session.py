@@ -10,7 +10,6 @@ import contextlib
 import os
 import signal
 import sys
-import threading
 import time
 from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from pathlib import Path
@@ -35,7 +34,7 @@ from polyarch.runtimes.local.env import LocalEnv
 from polyarch.runtimes.local.machine import Machine
 from polyarch.runtimes.local.pools import Pools
 from polyarch.runtimes.local.process import LocalProcess, loop_factory
-from polyarch.runtimes.local.runner import Runner
+from polyarch.runtimes.local.runner import Runner, hear_interrupts
 from polyarch.runtimes.local.template import Preparation
 from polyarch.runtimes.local.transport import allow_more_files
 from polyarch.runtimes.supervise.isolation import NotIsolated
@@ -99,7 +98,7 @@ class LocalSession(Session):
         for address, port in self._http_ports.items():
             if port and (trouble := port_trouble(port)):
                 raise SessionError(f"{trouble}: choose another for {address}, or 0 for any")
-        _hear_interrupts()
+        hear_interrupts()
         allow_more_files()
         # Only on Linux can the janitor adopt the starter's forks.
         if sys.platform == "linux" and placement.isolation == "none":
@@ -588,11 +587,3 @@ class LocalControl(Control):
 async def _await(awaitable: Awaitable[T]) -> T:
     """Await asyncio's awaitables from a node's coroutine: as a task, which is a future."""
     return await asyncio.ensure_future(awaitable)
-
-
-def _hear_interrupts() -> None:
-    """Restore the handler for interrupts: a shell without job control makes background processes ignore
-    them."""
-    ignored = signal.getsignal(signal.SIGINT) is signal.SIG_IGN
-    if ignored and threading.current_thread() is threading.main_thread():
-        signal.signal(signal.SIGINT, signal.default_int_handler)

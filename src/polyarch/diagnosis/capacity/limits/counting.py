@@ -13,8 +13,8 @@ from polyarch.core import Failure, Operation, Random
 from polyarch.core.control import Experimenter
 from polyarch.core.tasks import Task
 from polyarch.diagnosis.capacity.limits.slots import Call, Count, Site, sites_of
-from polyarch.diagnosis.lab.subject import Subject, awaited
 from polyarch.diagnosis.outages.runner.undisturbed import orders_for
+from polyarch.diagnosis.outages.subject import Subject, awaited
 from polyarch.experiment.results.profile import Learned
 from polyarch.experiment.trial.trial import Trial
 from polyarch.runtimes.links.call_faults import Point

@@ -11,8 +11,9 @@ from collections.abc import Iterator
 import psutil
 
 from polyarch.core.control import Experimenter
-from polyarch.diagnosis.lab.subject import Subject
+from polyarch.diagnosis.copy import system
 from polyarch.diagnosis.oracle.usual.costs import service_of
+from polyarch.diagnosis.outages.subject import Subject
 from polyarch.experiment.load.generator import Load, LoadResult
 from polyarch.experiment.probes.saturation import Effort, Saturated, point_of, throughput
 from polyarch.experiment.results.run import LoadPoint
@@ -224,7 +225,7 @@ def threads_watched(trial: Trial, found: dict[str, Costs]) -> Iterator[None]:
         found[service_of(process)] = Costs(parallel=busy > 1)
 
 
-def thread_times(subject: Subject) -> dict[str, dict[int, float]]:
+def thread_times(subject: system.Subject) -> dict[str, dict[int, float]]:
     """For each process of a service, the processor time of its threads that can run in parallel."""
     found: dict[str, dict[int, float]] = {}
     for name, program in subject.programs.items():

@@ -18,7 +18,7 @@ from polyarch.diagnosis.capacity.limits.survey import survey, with_remedies
 from polyarch.diagnosis.capacity.limits.workers import processes_in
 from polyarch.diagnosis.capacity.setups import Checked, check_setups, doubts_in
 from polyarch.diagnosis.capacity.unchanged import is_changed, judge_by_unchanged, usual_answers
-from polyarch.diagnosis.lab.subject import Subject
+from polyarch.diagnosis.outages.subject import Subject
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.load.generator import LoadResult
 from polyarch.experiment.probes.saturation import Effort, Saturated, throughput

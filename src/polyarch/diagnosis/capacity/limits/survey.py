@@ -17,9 +17,9 @@ from polyarch.diagnosis.capacity.limits.counting import counted
 from polyarch.diagnosis.capacity.limits.naming import capacity_of, spans_of
 from polyarch.diagnosis.capacity.limits.slots import limits_in
 from polyarch.diagnosis.capacity.limits.workers import throughput_with_workers
-from polyarch.diagnosis.lab.load.users import Scripted
 from polyarch.diagnosis.oracle.observation import Observation
 from polyarch.diagnosis.oracle.usual.spans import learned, spans_in
+from polyarch.diagnosis.outages.load.users import Scripted
 from polyarch.diagnosis.outages.runner.undisturbed import Observer
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.results.limits import Capacity

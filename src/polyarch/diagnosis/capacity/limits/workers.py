@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from polyarch.core import parameter
 from polyarch.diagnosis.capacity.limits import loading
 from polyarch.diagnosis.capacity.limits.direct import Direct
-from polyarch.diagnosis.lab.subject import Subject
+from polyarch.diagnosis.outages.subject import Subject
 from polyarch.experiment.trial.spec import Question
 from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.description.model import Description, Service

@@ -8,8 +8,7 @@ from typing import NamedTuple
 from urllib.parse import urljoin, urlsplit
 
 from polyarch.core import Response
-from polyarch.diagnosis.lab.instances.steps import Fetch, Outcome
-from polyarch.diagnosis.lab.steps import Steps
+from polyarch.diagnosis.copy.scenario import Fetch, Outcome, Steps
 from polyarch.own_systems.requests.markup import tags_of
 
 CAUSE = "missing-asset"

@@ -8,9 +8,8 @@ from collections.abc import Sequence
 
 from polyarch.diagnosis.checks.architectures.findings import finding
 from polyarch.diagnosis.checks.architectures.unchanged import Difference, Unchanged
+from polyarch.diagnosis.copy.scenario import FIRST, SECOND, Outcome, Restore, Send, Steps
 from polyarch.diagnosis.findings.record import Finding
-from polyarch.diagnosis.lab.instances.steps import FIRST, SECOND, Outcome, Restore, Send
-from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.checkers.pages import page_difference
 from polyarch.diagnosis.oracle.observation import Page
 

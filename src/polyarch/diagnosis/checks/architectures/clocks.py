@@ -7,9 +7,8 @@ from collections import Counter
 from polyarch.diagnosis.checks.architectures.findings import finding
 from polyarch.diagnosis.checks.architectures.unchanged import Difference, Unchanged
 from polyarch.diagnosis.checks.timers.day import Timer, is_rare, timers_in, writes_of
+from polyarch.diagnosis.copy.scenario import BOTH, FIRST, SECOND, Advance, Restart, Restore, Send, Skew, Steps
 from polyarch.diagnosis.engine.steps import Remark, Report, Withhold
-from polyarch.diagnosis.lab.instances.steps import BOTH, FIRST, SECOND, Advance, Restart, Restore, Send, Skew
-from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle import hints
 from polyarch.diagnosis.oracle.aims import LATE, Aim
 from polyarch.diagnosis.oracle.checkers.wording import told
@@ -121,7 +120,7 @@ def _in_turns(known: Unchanged, instance: int) -> Steps[list[Difference]]:
     """Other words on a page do not count, since it may tell the time."""
     found = []
     for step in known.steps:
-        difference = known.difference((yield from Send(step, instance, known.patience(step))))
+        difference = known.difference((yield from Send(step, instance)))
         page = difference.page if difference else None
         if difference and (difference.rows or (page and page.page.status != page.usual.status)):
             found.append(difference)

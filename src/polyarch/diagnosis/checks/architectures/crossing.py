@@ -10,14 +10,22 @@ from typing import Any, NamedTuple
 from polyarch.diagnosis.checks.writes.calls.overlaps import Raced
 from polyarch.diagnosis.checks.writes.check import WriteCheck
 from polyarch.diagnosis.checks.writes.kinds import races
+from polyarch.diagnosis.copy.journey import Shown
+from polyarch.diagnosis.copy.scenario import (
+    FIRST,
+    SECOND,
+    Adopt,
+    Control,
+    Outcomes,
+    Run,
+    Step,
+    Steps,
+    Unreadable,
+)
 from polyarch.diagnosis.engine.ledger import ENDED_EARLY, Ledger
 from polyarch.diagnosis.engine.scope import Scope
 from polyarch.diagnosis.engine.steps import Confirm, Doubt, Perform, intercepted
 from polyarch.diagnosis.findings.record import RACE_ERROR, Finding
-from polyarch.diagnosis.lab.instances.steps import FIRST, SECOND, Cross, Run, SendSecondTo
-from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.runner.changes import Unreadable
-from polyarch.diagnosis.lab.steps import Control, Observe, Step, Steps
 from polyarch.diagnosis.oracle.aims import RACE
 
 
@@ -31,11 +39,12 @@ class Crossed(NamedTuple):
     """The requests whose races have no verdict."""
 
 
-def race_across(run: Run, writes: Sequence[Shown], scope: Scope) -> Steps[Crossed]:
+def race_across(run: Outcomes, writes: Sequence[Shown], scope: Scope) -> Steps[Crossed]:
     """In the states of a run.  A race counts only if one instance is shown not to have it."""
-    runner = yield from Cross(run, writes)
+    yield Adopt(run)
     scope = dataclasses.replace(scope, ways=(), races=True, quick=True, parts=())
-    check, new, entries = WriteCheck(runner, scope, [races.KIND]), list[Finding](), []
+    check, new, entries = WriteCheck(next(iter(run)).journey, scope, [races.KIND]), list[Finding](), []
+    check.notes.other_instance = SECOND
     raced = []
     for write in writes:
         if (yield from Control(write)):
@@ -60,9 +69,7 @@ def _only_if_new(new: list[Finding], step: Step[Any]) -> Steps[object]:
     """Repeat a wrong overlap within one instance first.  If it is wrong there too, it is not ``new``."""
     if not isinstance(step, Confirm):
         return (yield step)
-    yield SendSecondTo(FIRST)
-    alone = yield from Observe(step.plan, step.patience)
-    yield SendSecondTo(SECOND)
+    alone = yield from Run(step.scenario.across(FIRST), is_confirmation=True)
     if not alone.is_valid or alone.caveat:
         yield Doubt(step.otherwise)
         return None

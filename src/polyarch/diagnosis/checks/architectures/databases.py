@@ -8,8 +8,7 @@ from collections import Counter
 from collections.abc import AsyncIterator, Collection
 
 from polyarch.diagnosis.checks.architectures.unchanged import Unchanged
-from polyarch.diagnosis.lab.instances.steps import CannotTry
-from polyarch.diagnosis.lab.stores import Stores
+from polyarch.diagnosis.copy.scenario import CannotTry, Stores
 from polyarch.diagnosis.oracle.usual.costs import service_of
 from polyarch.own_systems.instruments.egress import joined
 from polyarch.own_systems.products.attachments.database import MYSQL, POSTGRESQL, Database, Unavailable

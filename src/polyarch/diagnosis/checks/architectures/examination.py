@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import contextlib
-import copy
 import dataclasses
 import functools
 import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator, Sequence
+from copy import copy as shallow_copy
 from pathlib import Path
 from typing import TypeVar, cast
 
@@ -20,24 +20,20 @@ from polyarch.diagnosis.checks.architectures.local_state import Cause
 from polyarch.diagnosis.checks.architectures.move import Move, all_moves
 from polyarch.diagnosis.checks.architectures.unchanged import Unchanged
 from polyarch.diagnosis.checks.journey_record import record_of_the_journey
+from polyarch.diagnosis.copy import scenario as steps
+from polyarch.diagnosis.copy.copy import Copy, Source, fresh_copy
+from polyarch.diagnosis.copy.journey import Rung, Shown, changes_the_schema
+from polyarch.diagnosis.copy.scenario import Step
 from polyarch.diagnosis.engine.copies import Share, Topic
 from polyarch.diagnosis.engine.journey_copies import copies_for, deadline_of, lead
 from polyarch.diagnosis.engine.queue import Engine
 from polyarch.diagnosis.engine.scope import Scope
 from polyarch.diagnosis.engine.steps import OBSTACLES
 from polyarch.diagnosis.findings.baseline_of_rows import beside
+from polyarch.diagnosis.findings.located import with_lines
 from polyarch.diagnosis.findings.record import Diagnosis, Finding
-from polyarch.diagnosis.lab.instances import steps
-from polyarch.diagnosis.lab.instances.beginnings import beginning_of, calls_at_start
-from polyarch.diagnosis.lab.journey_lab import JourneyLab, Source, fresh_copy
-from polyarch.diagnosis.lab.journeys.locating import trace, with_hooks, with_lines
-from polyarch.diagnosis.lab.journeys.selection import changes_the_schema
-from polyarch.diagnosis.lab.journeys.shown import Reset, Shown
-from polyarch.diagnosis.lab.runner.learning import IDLE
-from polyarch.diagnosis.lab.runner.perform import VisitRunner
-from polyarch.diagnosis.lab.runner.visits import QUIET
-from polyarch.diagnosis.lab.steps import Step
 from polyarch.diagnosis.oracle.call_records import Calls
+from polyarch.diagnosis.oracle.usual.costs import service_of
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.settings.checks import one_line
 from polyarch.experiment.trial.spec import Question
@@ -61,17 +57,18 @@ def shown_copy(
     question: Question, source: Source, scope: Scope, share: Share | None = None
 ) -> Iterator[MoveExamination]:
     """A copy that has seen the journey, and is fit for the architectures of ``scope.moves``."""
-    moves, system = _chosen(scope), copy.copy(cast("OwnSystem", question.architecture))
+    moves, system = _chosen(scope), shallow_copy(cast("OwnSystem", question.architecture))
     if any(move.needs_spares for move in moves):
         programs = programs_in(system.description, system.front_service)
         system.doubled = tuple(name for name in programs if name in (scope.parts or programs))
     system.gets_a_standby = any(move.needs_a_standby for move in moves)
     with one_line():
         _ = system.description  # a mistake under read_replica
-    question = with_hooks(dataclasses.replace(question, architecture=system))
-    with fresh_copy(question, source, scope.repeat) as lab:
-        examination = MoveExamination(lab, dataclasses.replace(scope, baseline=None), moves, share)
-        lead(lab, examination.engine.share, mostly_waits=True)
+    question = dataclasses.replace(question, architecture=system)
+    with fresh_copy(question, source, scope.repeat, finds_lines=True) as copy:
+        copy.sender.watches_every_write = bool(copy.instances.doubled)
+        examination = MoveExamination(copy, dataclasses.replace(scope, baseline=None), moves, share)
+        lead(copy, examination.engine.share, mostly_waits=True)
         examination.show()
         yield examination
 
@@ -90,7 +87,7 @@ def examine_moves(question: Question, source: Source, scope: Scope) -> Diagnosis
                 examination.try_each()
             found = examination.with_lines(examination.record())
         except KeyboardInterrupt:
-            examination.trial.stopped = True
+            examination.copy.is_interrupted = True
             examination.engine.interrupt()
             raise Interrupted(replace(examination.record(), interrupted=True)) from None
     return beside(found, scope.baseline) if scope.baseline else found
@@ -115,10 +112,10 @@ class MoveExamination:
     known: Unchanged
 
     def __init__(
-        self, lab: JourneyLab, scope: Scope, moves: Sequence[Move] = (), share: Share | None = None
+        self, copy: Copy, scope: Scope, moves: Sequence[Move] = (), share: Share | None = None
     ) -> None:
-        self.lab, self.scope, self.moves = lab, scope, moves
-        self.trial, self.subject, self.visitor, self.stage = lab.trial, lab.subject, lab.visitor, lab.stage
+        self.copy, self.scope, self.moves = copy, scope, moves
+        self.subject, self.observer = copy.subject, copy.observer
         self.engine = Engine(share)
         self.engine.announce = self._announce
         self.gaps: list[str] = []
@@ -130,13 +127,19 @@ class MoveExamination:
         for move in self.moves:
             is_inherited = finding.move == move.includes and finding.cause.startswith(move.inherited)
             if finding.move == move.name or (finding.move and is_inherited):
-                self.lab.source.announce(replace(finding, move=move.name, fault=move.name))
+                self.copy.source.announce(replace(finding, move=move.name, fault=move.name))
 
     def show(self, prepared: Callable[[], Awaitable[None]] | None = None) -> None:
         """Let the journey happen on the first instances.  ``prepared`` is called after the setup."""
-        lab, wait, stores, instances = self.lab, self.subject.wait, self.visitor.stores, self.stage.instances
-        calls = wait(lambda: calls_at_start(self.subject))
-        beginning = wait(lambda: beginning_of(stores)) if calls else None
+        copy, wait, stores, instances = (
+            self.copy,
+            self.subject.wait,
+            self.observer.stores,
+            self.copy.instances,
+        )
+        sources = (service_of(exchange.source) for exchange in wait(self.subject.sandbox.exchanges))
+        calls = sum(source in instances.doubled for source in sources)
+        beginning = wait(stores.sizes) if calls else {}
 
         async def after_the_setup() -> None:
             nonlocal beginning
@@ -144,71 +147,66 @@ class MoveExamination:
             if prepared:
                 await prepared()
             if beginning:  # a table that shrinks by itself is a queue, whose length depends on the moment
-                now = (await beginning_of(stores)).rows
-                beginning = steps.Beginning(
-                    {table: n for table, n in beginning.rows.items() if now.get(table, 0) >= n}
-                )
+                now = await stores.sizes()
+                beginning = {table: rows for table, rows in beginning.items() if now.get(table, 0) >= rows}
 
-        lab.watcher.watches_images = True
-        lab.show(after_the_setup)
-        self.engine.deadline = deadline_of(lab, self.engine.share, self.scope)
+        copy.recorder.watches_images = True
+        copy.show(after_the_setup)
+        self.engine.deadline = deadline_of(copy, self.engine.share, self.scope)
         own = [name for name in self.subject.parts if not self.subject.services[name].what]
-        journey, context = lab.journey.shown, self.visitor.context
+        journey, context = copy.journey.shown, self.observer.context
         installed = max((step.at + 1 for step in journey if _is_an_installer(step)), default=0)
         if installed:
             wait(instances.note_files)
             installer = journey[installed - 1].name
             self.remarks.append(f"{installer} changes the schema, so experiments begin after it")
-        end = self.trial.perform(lambda _: lab.origin.state())
+        end = copy.perform(steps.Mark())
         # An installer may go on after its answer, while the browser waits for the first form.
         settled = [step for step in journey[installed:] if not (installed and step.is_read)]
-        # The journey can hide late work: in SQLite, or within the next request.  Instances depend on it.
-        seems_prompt = not (lab.hints or lab.workers or context.idle or context.background)
-        is_lively = instances.doubled or not seems_prompt
         self.known = Unchanged(
             context=context,
             start=next((step.before for step in settled), end),
             end=end,
             steps=[step for step in journey[installed:] if step.response.status and not step.is_unsafe],
-            wait=max([IDLE, *(pause + QUIET for *_, pause in context.pauses)]) if is_lively else 0.0,
-            seems_prompt=seems_prompt,
             programs=instances.doubled,
-            servers=[name for name in instances.doubled if name not in lab.workers],
+            servers=[name for name in instances.doubled if name not in self.subject.workers],
             mounts=wait(self._mounts),
             is_of_the_project=lambda path: Path(self.subject.description.root, path).exists(),
             single=[name for name in own if name not in instances.doubled],
             beginning=beginning,
             calls_at_start=calls,
-            writes=[write for write in lab.writes if self.scope.takes(write)],
+            writes=[write for write in copy.writes if self.scope.takes(write)],
             scope=self.scope,
-            databases=sorted(set().union(*self.visitor.changes.volumes.databases.values())),
+            databases=sorted(set().union(*self.observer.changes.volumes.databases.values())),
         )
         self.gaps += self._left_out(installed)
 
     async def _mounts(self) -> dict[str, bool]:
         found: dict[str, bool] = {}
-        for name in self.stage.instances.doubled:
+        for name in self.copy.instances.doubled:
             service = await as_started(self.subject.sandbox, self.subject.services[name])
             found |= mounts_of(service, self.subject.description.root)
         sandbox = self.subject.sandbox
         if (
             isinstance(sandbox, Lab) and sandbox.mode == PortsLaboratory.mode
         ):  # it names files by their copies
-            folders = sorted({path.partition("/")[0] for path in await self.visitor.changes.times_of_files()})
+            folders = sorted(
+                {path.partition("/")[0] for path in await self.observer.changes.times_of_files()}
+            )
             return {folder: folder == PROJECT and any(found.values()) for folder in folders}
         return found
 
     def _left_out(self, installed: int) -> Iterator[str]:
         """Why the steps that are repeated do not stand for the whole journey."""
-        lab, repeated = self.lab, {step.name for step in self.known.steps}
-        for step in lab.journey.shown:
+        copy, repeated = self.copy, {step.name for step in self.known.steps}
+        for step in copy.journey.shown:
             if step.is_unsafe:
                 yield f"no request is sent again, because {step.untested}. {step.cure}".rstrip(".")
-        lacking = [write for write in lab.writes if write.name not in repeated and not write.is_unsafe]
+        lacking = [write for write in copy.writes if write.name not in repeated and not write.is_unsafe]
         if lacking := [write for write in lacking if not write.is_read and not _is_an_installer(write)]:
             yield f"{some(write.name for write in lacking)} cannot be sent again"
-        yield from (f"{name}: {why}" for name, why in lab.playing.problems().items())
-        if lab.watcher.unwatched:
+        yield from (f"{name}: {why}" for name, why in copy.playing.problems().items())
+        if copy.recorder.unwatched:
             yield "the journey is too long to be watched whole"
         if not any(step.seen.answers[0].accepted for step in self.known.steps):
             yield "no step of the journey has succeeded and can be repeated"
@@ -223,7 +221,7 @@ class MoveExamination:
                 known.idle = self.perform(steps.Advance(is_close=True))
                 if not known.idle.is_cut_short:
                     known.weeks = self.perform(steps.Advance(YEAR))
-            self.engine.follow(self.lab, plays.learn(known))
+            self.engine.follow(self.copy, plays.learn(known))
         except OBSTACLES as why:
             self.gaps.append(f"the journey cannot be repeated: {why}")
             return False
@@ -245,17 +243,17 @@ class MoveExamination:
             planned = [dataclasses.replace(move, turn=(-move.turn[0],)) for move in planned]
         engine.plan(planned)
         if share.fixed:
-            share.until_all_are_ready(lambda: self.lab.wait("waiting for the other copies"), engine.deadline)
-        engine.run(self.lab)
+            share.until_all_are_ready(lambda: self.copy.wait("waiting for the other copies"), engine.deadline)
+        engine.run(self.copy)
 
     def perform(self, step: Step[T]) -> T:
         """Take a step that decides nothing."""
-        return self.engine.follow(self.lab, iter(step))
+        return self.engine.follow(self.copy, iter(step))
 
     def record(self) -> Diagnosis:
         """The record, without targets."""
-        ledger, lab = self.engine.ledger, self.lab
-        why = lab.obstacle or self.engine.why_unfinished(is_interrupted=False)
+        ledger, copy = self.engine.ledger, self.copy
+        why = copy.obstacle or self.engine.why_unfinished(is_interrupted=False)
         untried = {experiment.key for experiment in self.engine.untried}
         table = tuple(
             rows.row_of(move, ledger, [*self.gaps, why] if move.name in untried else self.gaps)
@@ -271,15 +269,15 @@ class MoveExamination:
             moves=table,
             compared=tuple(self.compared) if self.known.runs else (),
             findings=tuple(sorted(findings, key=lambda finding: finding.severity != "error")),
-            calls=Calls(seconds=round(time.monotonic() - lab.ended, 1)),
+            calls=Calls(seconds=round(time.monotonic() - copy.ended, 1)),
             copies=1 + len(self.engine.share.contributions),
             undecided=tuple(f"{row.name}: {row.because}" for row in open_rows),
         )
 
     def bare_record(self) -> Diagnosis:
         """That of the journey alone."""
-        named = [*(write.name for write in self.lab.writes), *self.lab.playing.problems()]
-        return replace(record_of_the_journey(self.lab, self.scope, named), remarks=tuple(self.remarks))
+        named = [*(write.name for write in self.copy.writes), *self.copy.playing.problems()]
+        return replace(record_of_the_journey(self.copy, self.scope, named), remarks=tuple(self.remarks))
 
     def with_lines(self, found: Diagnosis) -> Diagnosis:
         """The lines are sought in the unchanged system."""
@@ -287,20 +285,19 @@ class MoveExamination:
         wanted = [step for step in self.known.steps if step.name in names]
         if not wanted:
             return found
-        lab, steps = self.lab, [*plays.before(self.known, wanted[-1]), wanted[-1]]
+        copy, steps = self.copy, [*plays.before(self.known, wanted[-1]), wanted[-1]]
         try:
-            run = self.engine.follow(lab, plays.play(self.known, steps))
+            run = self.engine.follow(copy, plays.play(self.known, steps))
         except OBSTACLES:
             return found
         for step, outcome in run.items():
             step.before = outcome.before
-        known = {VisitRunner(lab.trial, lab.origin): [*run]}
-        found = with_lines(found, trace(found.findings or (), known, lab.ended, self.engine.deadline))
+        found = with_lines(found, copy.find_lines(found.findings or (), [*run], self.engine.deadline))
         lacking = tuple(finding for finding in found.findings or () if not finding.locations)
         for step in run:  # a program that remembers an answer makes its call only after a restart
-            step.reset = Reset.RESTART
+            step.rung = Rung.RESTART
         remembered = tuple(finding for finding in lacking if finding.cause == Cause.STALE)
-        traced = trace(remembered, known, lab.ended, self.engine.deadline)
+        traced = copy.find_lines(remembered, [*run], self.engine.deadline)
         again = dict(zip(remembered, with_lines(replace(found, findings=remembered), traced).findings or ()))
         findings = (again.get(finding, finding) for finding in found.findings or ())
         return replace(found, findings=tuple(map(_without_a_bare_call, findings)))

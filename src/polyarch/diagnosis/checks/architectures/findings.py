@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 
 from polyarch.diagnosis.checks.architectures.unchanged import Difference
+from polyarch.diagnosis.copy.journey import Shown
 from polyarch.diagnosis.findings.record import Finding, Kind, Moment, Severity
-from polyarch.diagnosis.lab.journeys.shown import Shown
 from polyarch.diagnosis.oracle.aims import Call
 from polyarch.diagnosis.oracle.usual.facts import Place
 

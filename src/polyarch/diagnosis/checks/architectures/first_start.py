@@ -9,19 +9,18 @@ from polyarch.core.redaction import redacted
 from polyarch.diagnosis.checks.architectures.findings import finding, some
 from polyarch.diagnosis.checks.architectures.plays import distinct, probe
 from polyarch.diagnosis.checks.architectures.unchanged import Difference, Unchanged
-from polyarch.diagnosis.engine.steps import Report, Require
-from polyarch.diagnosis.lab.instances.steps import (
+from polyarch.diagnosis.copy.journey import Shown
+from polyarch.diagnosis.copy.scenario import (
     SECOND,
     NewFiles,
     NoStart,
+    Outcomes,
     Restart,
     Restore,
-    RestoreFolder,
-    Run,
     Send,
+    Steps,
 )
-from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.steps import Steps
+from polyarch.diagnosis.engine.steps import Report, Require
 
 CAUSE = "files-of-the-first-start"
 _SINGLY = 10
@@ -29,7 +28,7 @@ _SINGLY = 10
 
 
 def try_another_first_start(
-    known: Unchanged, run: Run, affected: Collection[Shown], place: str
+    known: Unchanged, run: Outcomes, affected: Collection[Shown], place: str
 ) -> Steps[None]:
     """A volume may be shared, so it is a condition.  The folder with the code stands for the image."""
     steps = [step for step in distinct(known) if step not in affected]
@@ -75,7 +74,7 @@ def _made_anew(known: Unchanged, written: Sequence[str]) -> Steps[list[str]]:
 
 
 def _with_own_files(
-    known: Unchanged, run: Run, steps: Sequence[Shown], files: Sequence[str]
+    known: Unchanged, run: Outcomes, steps: Sequence[Shown], files: Sequence[str]
 ) -> Steps[list[Difference]]:
     """The steps that differ twice on an instance with its own files, and not on one with the first's."""
     if not files:
@@ -88,8 +87,8 @@ def _with_own_files(
         for step in reversed(steps):
             yield Restore(run[step].before)
             for folder in files if len(files) <= _SINGLY else [posixpath.commonpath(files)]:
-                yield RestoreFolder(own, folder)
-            outcome = yield from Send(step, SECOND, known.patience(step))
+                yield Restore(own, folder)
+            outcome = yield from Send(step, SECOND)
             if difference := known.difference(outcome, run[step]):
                 found.insert(0, difference)
         if not (steps := [difference.step for difference in found]):

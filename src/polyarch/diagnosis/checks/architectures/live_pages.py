@@ -6,17 +6,11 @@ import re
 from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import NamedTuple
 
+from polyarch.diagnosis.copy.journey import Shown
+from polyarch.diagnosis.copy.scenario import Listen, Send, Steps
 from polyarch.diagnosis.engine.steps import Withhold
-from polyarch.diagnosis.lab.instances.steps import Listen, Send
-from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.runner.plans import Patience
-from polyarch.diagnosis.lab.steps import Steps
-from polyarch.diagnosis.oracle.passages import WINDOW
 
 CAUSE = "missed-message"
-_NEARBY, _ACROSS = 0.5, 3.0
-"""Seconds for which a message is awaited from the same instance, and from another."""
-
 _Shape = frozenset[bytes]
 
 
@@ -27,9 +21,7 @@ class Missed(NamedTuple):
     write: Shown
 
 
-def missed_message(
-    steps: Sequence[Shown], patience: Callable[[Shown], Patience], listener: int, writer: int
-) -> Steps[Missed | None]:
+def missed_message(steps: Sequence[Shown], listener: int, writer: int) -> Steps[Missed | None]:
     """Play a journey from its start on the instance ``listener``, and try each kind of write beside each
     kind of stream that has been opened by then."""
     streams: dict[tuple[str, str], Shown] = {}
@@ -38,30 +30,30 @@ def missed_message(
         for stream in streams.values() if not step.is_read and step.seen.changes else ():
             if (pair := (stream.name, stream.person, step.name)) not in tried:
                 tried.add(pair)
-                if (yield from _is_missed(stream, step, patience(step), listener, writer)):
+                if (yield from _is_missed(stream, step, listener, writer)):
                     return Missed(stream, step)
-        outcome = yield from Send(step, listener, patience(step))
+        outcome = yield from Send(step, listener)
         if step.is_stream and outcome.page.is_accepted:
             streams[step.name, step.person] = step
     return None
 
 
-def _is_missed(stream: Shown, write: Shown, patience: Patience, listener: int, writer: int) -> Steps[bool]:
+def _is_missed(stream: Shown, write: Shown, listener: int, writer: int) -> Steps[bool]:
     """Controls come between the tries, since a heartbeat may fall into any of them."""
-    nearby, across = (Send(write, instance, patience, is_aside=True) for instance in (listener, writer))
+    nearby, across = (Send(write, instance, is_aside=True) for instance in (listener, writer))
     owed: set[_Shape] | None = None
     for _ in range(3):
-        heard = yield from Listen(stream, listener, nearby, _NEARBY)
+        heard = yield from Listen(stream, listener, nearby)
         if heard is None:
             yield Withhold(f"{stream.name} does not stay open when it is sent again")
             return False
         owed = _shapes(heard) if owed is None else owed - _lacking(owed, heard)
         if owed:
-            heard = yield from Listen(stream, listener, across, _ACROSS, _has_all(owed))
+            heard = yield from Listen(stream, listener, across, _has_all(owed))
             owed = _lacking(owed, heard or ())
         if not owed:
             return False
-    return bool(_lacking(owed or (), (yield from Listen(stream, listener, None, WINDOW, _never)) or ()))
+    return bool(_lacking(owed or (), (yield from Listen(stream, listener, None, _never)) or ()))
 
 
 def _shapes(messages: Iterable[bytes]) -> set[_Shape]:

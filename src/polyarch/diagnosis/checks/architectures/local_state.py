@@ -14,20 +14,19 @@ from polyarch.core.redaction import redacted
 from polyarch.diagnosis.checks.architectures.findings import finding, skipped_call, some
 from polyarch.diagnosis.checks.architectures.plays import distinct, probe, rule_out_chance
 from polyarch.diagnosis.checks.architectures.unchanged import Difference, Unchanged
-from polyarch.diagnosis.engine.steps import Report, Require, Withhold
-from polyarch.diagnosis.lab.instances.steps import (
+from polyarch.diagnosis.copy.journey import Shown
+from polyarch.diagnosis.copy.scenario import (
     FIRST,
     SECOND,
     Outcome,
+    Outcomes,
     OwnFiles,
     Restart,
     Restore,
-    RestoreFolder,
-    Run,
     Send,
+    Steps,
 )
-from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.steps import Steps
+from polyarch.diagnosis.engine.steps import Report, Require, Withhold
 
 CREDENTIALS = ("cookie", "authorization")
 SHARED_SQLITE = "shared-sqlite"
@@ -172,7 +171,9 @@ def _is_like_a_stranger(difference: Difference) -> Steps[bool]:
 # -- mounted folders --------------------------------------------------------------------------------------
 
 
-def try_without_files(known: Unchanged, run: Run, affected: Collection[Shown], place: str) -> Steps[None]:
+def try_without_files(
+    known: Unchanged, run: Outcomes, affected: Collection[Shown], place: str
+) -> Steps[None]:
     """Hide from the second instance what the first has written to each mount.  A volume may be shared, so it
     is a condition.  The folder with the code stands for the image, which is not shared."""
     for (folder, is_code), writer in _written_folders(known, run).items():
@@ -195,7 +196,7 @@ def try_without_files(known: Unchanged, run: Run, affected: Collection[Shown], p
         yield from _judge_sqlite(known, run)
 
 
-def _judge_sqlite(known: Unchanged, run: Run) -> Steps[None]:
+def _judge_sqlite(known: Unchanged, run: Outcomes) -> Steps[None]:
     """Rows in the files of a program, and not in a store's service, are those of SQLite."""
     names = some(known.databases)
     for step, outcome in run.items():
@@ -216,14 +217,14 @@ def _judge_sqlite(known: Unchanged, run: Run) -> Steps[None]:
 
 
 def _needing(
-    known: Unchanged, run: Run, steps: Sequence[Shown], folder: str, is_code: bool
+    known: Unchanged, run: Outcomes, steps: Sequence[Shown], folder: str, is_code: bool
 ) -> Steps[list[Difference]]:
     """For a volume, one step is enough."""
 
     def without_files(usual: Outcome) -> Steps[Difference | None]:
         yield Restore(usual.before)
-        yield RestoreFolder(run[known.steps[0]].before, folder)
-        return known.difference((yield from Send(usual.step, SECOND, known.patience(usual.step))), usual)
+        yield Restore(run[known.steps[0]].before, folder)
+        return known.difference((yield from Send(usual.step, SECOND)), usual)
 
     found: list[Difference] = []
     if steps:
@@ -244,7 +245,7 @@ def _needing(
     return found
 
 
-def _written_folders(known: Unchanged, run: Run) -> dict[tuple[str, bool], Shown]:
+def _written_folders(known: Unchanged, run: Outcomes) -> dict[tuple[str, bool], Shown]:
     """With whether each lies beside the code, and with the first step that writes there."""
     found: dict[tuple[str, bool], Shown] = {}
     for step, outcome in run.items():

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from polyarch.diagnosis.checks.architectures import kinds
 from polyarch.diagnosis.checks.architectures.unchanged import Unchanged
-from polyarch.diagnosis.lab.steps import Steps
+from polyarch.diagnosis.copy.scenario import Steps
 
 
 class Move(NamedTuple):

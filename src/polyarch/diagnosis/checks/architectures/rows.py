@@ -11,13 +11,11 @@ from msgspec.structs import replace
 from polyarch.diagnosis.checks.architectures.findings import some
 from polyarch.diagnosis.checks.architectures.move import Move, all_moves
 from polyarch.diagnosis.checks.architectures.unchanged import Unchanged
+from polyarch.diagnosis.copy.scenario import LeftOver, Outcome, Step, Steps, Unreadable
 from polyarch.diagnosis.engine.experiment import Cell, Conclusion, Experiment, Finished, NotApplicable
 from polyarch.diagnosis.engine.ledger import Ledger
 from polyarch.diagnosis.engine.steps import Remark, Withhold, intercepted
 from polyarch.diagnosis.findings.record import Finding, Moved
-from polyarch.diagnosis.lab.instances.steps import LeftOver, Outcome
-from polyarch.diagnosis.lab.runner.changes import Unreadable
-from polyarch.diagnosis.lab.steps import Step, Steps
 
 T = TypeVar("T")
 
@@ -58,6 +56,8 @@ def without_gaps(known: Unchanged, steps: Steps[T]) -> Steps[T]:
         result = yield step
         if isinstance(result, Outcome) and result.seen.gap and known.runs and known.is_steady(result.step):
             raise Unreadable(f"{result.step.name}: {result.seen.gap}")
+        if isinstance(result, Outcome) and result.seen.caveat:
+            yield Withhold(f"after {result.step.name}, {result.seen.caveat}")
         return result
 
     return intercepted(steps, checked)

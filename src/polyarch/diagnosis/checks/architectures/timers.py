@@ -7,10 +7,8 @@ from collections import Counter
 from collections.abc import Sequence
 
 from polyarch.diagnosis.checks.architectures.unchanged import Unchanged
+from polyarch.diagnosis.copy.scenario import Advance, Restart, Steps
 from polyarch.diagnosis.engine.steps import Remark, Require
-from polyarch.diagnosis.lab.instances.steps import Advance, Restart
-from polyarch.diagnosis.lab.runner.learning import IDLE
-from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.checkers.wording import name_of
 from polyarch.diagnosis.oracle.passages import NO_SLOW_TIMER, Passage, work_in
 from polyarch.diagnosis.oracle.usual.facts import Kind
@@ -18,6 +16,8 @@ from polyarch.own_systems.instruments.clock.itinerary import YEAR
 
 DOUBLED = 1.5
 """Two timers do twice the work of one, but a window may hold one tick more or less."""
+_AFTER_A_START = 1.1
+"""The first seconds of a program, whose work is not counted."""
 
 
 def idle_work(
@@ -26,7 +26,7 @@ def idle_work(
     """The doses of a day and a night, with the data that the journey has left.  Weeks follow if a timer
     needs them."""
     yield Restart(known.end, instances)
-    yield Advance(IDLE / 2, is_close=True)  # what follows a start is no timer
+    yield Advance(_AFTER_A_START, is_close=True)  # what follows a start is no timer
     found = doses(known, (yield from Advance(is_close=True, frozen=frozen)))
     if rare := doses(known, known.weeks).keys() - doses(known, known.idle).keys():
         later = doses(known, (yield from Advance(YEAR)))

@@ -7,12 +7,9 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
+from polyarch.diagnosis.copy.journey import Shown, Snapshot, is_lasting_write
+from polyarch.diagnosis.copy.scenario import Outcome, Outcomes
 from polyarch.diagnosis.engine.scope import Scope
-from polyarch.diagnosis.lab.instances.steps import Beginning, Outcome, Run
-from polyarch.diagnosis.lab.journeys.selection import is_lasting_write
-from polyarch.diagnosis.lab.journeys.shown import Shown, State
-from polyarch.diagnosis.lab.runner.plans import Patience, no_patience
-from polyarch.diagnosis.lab.runner.visits import QUIET
 from polyarch.diagnosis.oracle.aims import Call
 from polyarch.diagnosis.oracle.checkers.pages import PageDifference, page_difference
 from polyarch.diagnosis.oracle.checkers.times_of_day import TIME_OF_DAY
@@ -55,18 +52,14 @@ class Unchanged:
 
     context: Context
     steps: Sequence[Shown]
-    start: State
-    end: State
+    start: Snapshot
+    end: Snapshot
     idle: Passage = dataclasses.field(default_factory=Passage)
     """What the system has done by itself after the journey."""
     weeks: Passage = dataclasses.field(default_factory=Passage)
     """What it has done in the weeks after that."""
-    runs: list[Run] = dataclasses.field(default_factory=list)
+    runs: list[Outcomes] = dataclasses.field(default_factory=list)
     """The undisturbed ones.  Each began with a restart."""
-    wait: float = 0.0
-    """Seconds within which work follows an answer; 0 if none is awaited."""
-    seems_prompt: bool = False
-    """Whether the journey has shown no sign of such work."""
     programs: Sequence[str] = ()
     """The services that have a second instance."""
     servers: Sequence[str] = ()
@@ -79,8 +72,8 @@ class Unchanged:
     """Whether the user's own folder has a file with this relative path."""
     databases: Sequence[str] = ()
     """The files of SQLite."""
-    beginning: Beginning | None = None
-    """None if the programs made no call at their first start."""
+    beginning: Mapping[tuple[str, str], int] = dataclasses.field(default_factory=dict)
+    """By store and table, the rows that the programs have written at their first start."""
     calls_at_start: int = 0
     writes: Sequence[Shown] = ()
     """One of each kind."""
@@ -129,20 +122,6 @@ class Unchanged:
     def only_reads(self, step: Shown) -> bool:
         """What a read writes before its answer is not compared, since it may just fill a cache."""
         return step.is_read and not self.late_writes(step)
-
-    def patience(self, step: Shown) -> Patience:
-        """Waits for the work that usually follows its answer."""
-        if not self.late_writes(step):
-            return no_patience
-        samples = [sample.seen for sample in self.samples(step)]
-        usual = Usual(self.context, samples)
-
-        def patience(seen: Observation) -> float:
-            has_other_rows = bool(samples[1:]) and any(_unusual_rows(usual, seen))
-            is_undone = has_other_rows or _writes(seen) < min(map(_writes, samples))
-            return max(self.wait, QUIET) if is_undone else QUIET
-
-        return patience
 
     def difference(self, outcome: Outcome, *beside: Outcome) -> Difference | None:
         """``beside``: further undisturbed outcomes."""

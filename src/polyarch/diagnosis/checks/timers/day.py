@@ -6,9 +6,8 @@ from collections import Counter
 from collections.abc import Collection
 from typing import NamedTuple
 
-from polyarch.diagnosis.lab.instances.steps import Restart, Restore
-from polyarch.diagnosis.lab.journeys.shown import State
-from polyarch.diagnosis.lab.steps import Steps
+from polyarch.diagnosis.copy.journey import Snapshot
+from polyarch.diagnosis.copy.scenario import Restart, Restore, Steps
 from polyarch.diagnosis.oracle.aims import Call
 from polyarch.diagnosis.oracle.checkers.wording import name_of
 from polyarch.diagnosis.oracle.observation import Context
@@ -49,7 +48,7 @@ class Day(NamedTuple):
     """All that the further experiments know beforehand."""
 
     context: Context
-    end: State
+    end: Snapshot
     """The state at the end of the journey."""
     passage: Passage
     seconds: float = DAY_AND_NIGHT
@@ -61,7 +60,7 @@ class Day(NamedTuple):
         """Those that these experiments are about."""
         return timers_in(self.context, passage, self.quicker)
 
-    def go_back(self, state: State) -> Steps[None]:
+    def go_back(self, state: Snapshot) -> Steps[None]:
         """A scheduler would wait for a date that is now a day away, so programs with timers begin anew.
         So do those of MySQL, which has closed their idle connections."""
         must_restart = self.passage.calls or "MySQL" in self.context.products.values()

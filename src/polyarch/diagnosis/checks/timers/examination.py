@@ -10,6 +10,9 @@ from msgspec.structs import replace
 from polyarch.diagnosis.checks.journey_record import with_timers_reached
 from polyarch.diagnosis.checks.timers import expiries, jobs
 from polyarch.diagnosis.checks.timers.day import Day, timers_in
+from polyarch.diagnosis.copy.copy import Copy
+from polyarch.diagnosis.copy.journey import Shown, Snapshot
+from polyarch.diagnosis.copy.scenario import Advance, Restart, Restore, Steps
 from polyarch.diagnosis.engine.experiment import Cell, Conclusion, Experiment, Finished
 from polyarch.diagnosis.engine.queue import Engine
 from polyarch.diagnosis.engine.scope import Scope
@@ -17,10 +20,6 @@ from polyarch.diagnosis.engine.steps import Doubt, Remark, Schedule
 from polyarch.diagnosis.findings.baseline import is_new
 from polyarch.diagnosis.findings.merging import ranked
 from polyarch.diagnosis.findings.record import Diagnosis, Finding
-from polyarch.diagnosis.lab.instances.steps import Advance, Restart, Restore
-from polyarch.diagnosis.lab.journey_lab import JourneyLab
-from polyarch.diagnosis.lab.journeys.shown import Shown, State
-from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.aims import KILLED, RACE, TIMERS, Call
 from polyarch.diagnosis.oracle.call_records import Calls, Gap
 from polyarch.diagnosis.oracle.observation import Context
@@ -31,17 +30,17 @@ from polyarch.own_systems.instruments.clock.itinerary import DAY_AND_NIGHT, YEAR
 _DAY, _FAULTS, _WEEKS = "a day and a night", "faults in timers", "faults in weekly timers"
 
 
-def with_time(found: Diagnosis, lab: JourneyLab, scope: Scope, end: State, deadline: float) -> Diagnosis:
+def with_time(found: Diagnosis, copy: Copy, scope: Scope, end: Snapshot, deadline: float) -> Diagnosis:
     """``end``: the state that the journey has left."""
     if scope.call or not (scope.races or KILLED in scope.ways_at_calls) or found.calls is None:
         return found
-    writes = [write for write in lab.writes if write.works and not write.is_read and scope.takes(write)]
+    writes = [write for write in copy.writes if write.works and not write.is_read and scope.takes(write)]
     engine = Engine()
-    engine.deadline, engine.announce = deadline, lab.source.announce
-    plan = partial(_let_a_day_pass, lab.visitor.context, end, writes, scope)
+    engine.deadline, engine.announce = deadline, copy.source.announce
+    plan = partial(_let_a_day_pass, copy.observer.context, end, writes, scope)
     engine.plan([Experiment(key=_DAY, run=plan, label="letting time pass")])
-    engine.run(lab)
-    why = lab.obstacle or engine.why_unfinished(is_interrupted=False)
+    engine.run(copy)
+    why = copy.obstacle or engine.why_unfinished(is_interrupted=False)
     sentences, calls = [], found.calls
     for entry in engine.ledger:
         sentences += entry.remarks
@@ -51,7 +50,7 @@ def with_time(found: Diagnosis, lab: JourneyLab, scope: Scope, end: State, deadl
     calls = engine.ledger.with_open_cells(calls, (), why)
     day = engine.ledger.by_key[_DAY].conclusion
     if day is None:
-        calls = calls.with_new_gaps(_unexpired(lab.visitor.context, writes, lab.subject.parts))
+        calls = calls.with_new_gaps(_unexpired(copy.observer.context, writes, copy.subject.parts))
     others = [entry for entry in engine.ledger if entry.key != _DAY]
     is_whole = all(entry.conclusion is not None and not entry.remarks for entry in others)
     kinds = Calls(made=(TIMERS,)) if isinstance(day, Finished) and day.summary and is_whole else Calls()
@@ -62,10 +61,12 @@ def with_time(found: Diagnosis, lab: JourneyLab, scope: Scope, end: State, deadl
     if faults := next(unfinished, None):
         reason = f"not all timers that change data were tested: {(faults.obstacle or why).rstrip('.')}"
         found = replace(found, undecided=(*found.undecided, reason))
-    return with_timers_reached(found, lab)
+    return with_timers_reached(found, copy)
 
 
-def _let_a_day_pass(context: Context, end: State, writes: Sequence[Shown], scope: Scope) -> Steps[Conclusion]:
+def _let_a_day_pass(
+    context: Context, end: Snapshot, writes: Sequence[Shown], scope: Scope
+) -> Steps[Conclusion]:
     yield Restore(end)
     day = Day(context, end, (yield from Advance()))
     timers, unmoved = timers_in(context, day.passage), dict(day.passage.unmoved)

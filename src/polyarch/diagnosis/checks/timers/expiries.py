@@ -10,14 +10,11 @@ from msgspec.structs import replace
 
 from polyarch.diagnosis.checks.timers.day import Day
 from polyarch.diagnosis.checks.timers.races import overwriting_call
+from polyarch.diagnosis.copy.journey import Shown
+from polyarch.diagnosis.copy.scenario import Advance, Outcome, Send, Steps, Unreadable
 from polyarch.diagnosis.engine.experiment import Conclusion, Finished, NotApplicable
 from polyarch.diagnosis.engine.steps import Doubt, Remark, Report
 from polyarch.diagnosis.findings.record import Finding, Severity
-from polyarch.diagnosis.lab.instances.steps import Advance, Outcome, Send
-from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.runner.changes import Unreadable
-from polyarch.diagnosis.lab.runner.visits import QUIET
-from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.aims import RACE, Call
 from polyarch.diagnosis.oracle.call_records import Gap
 from polyarch.diagnosis.oracle.checkers.wording import name_of, told
@@ -56,7 +53,7 @@ def expire_before(day: Day, write: Shown, places: set[Place]) -> Steps[Conclusio
     if late is None:
         return NotApplicable()
     yield from day.go_back(write.before)
-    usual = yield from _send(write)
+    usual = yield from Send(write)
     if not usual.page.is_accepted:
         yield Remark(f"{write.name} was not sent after an expiry, because a day has ended its session.")
         return NotApplicable()
@@ -73,11 +70,6 @@ def expire_before(day: Day, write: Shown, places: set[Place]) -> Steps[Conclusio
     return Finished()
 
 
-def _send(write: Shown) -> Steps[Outcome]:
-    patience = write.usual.gap + QUIET if write.usual.later else 0.0
-    return (yield from Send(write, patience=lambda _: patience))
-
-
 def _after_an_expiry(day: Day, write: Shown, places: set[Place]) -> Steps[tuple[Moment, Outcome] | None]:
     """The clock stops at the first expiry, since the user's session would end too."""
 
@@ -91,7 +83,7 @@ def _after_an_expiry(day: Day, write: Shown, places: set[Place]) -> Steps[tuple[
     if not passage.moments or not has_an_expiry(last := passage.moments[-1]):
         return None
     expired = tuple(change for change in _within(places, last) if _ends(day, write, change))
-    return last._replace(changes=expired), (yield from _send(write))
+    return last._replace(changes=expired), (yield from Send(write))
 
 
 def _within(places: set[Place], moment: Moment) -> list[Change]:

@@ -10,12 +10,11 @@ from collections.abc import Callable, Iterator
 from functools import partial
 
 from polyarch.diagnosis.checks.timers.day import Day, Timer, is_rare, writes_of
+from polyarch.diagnosis.copy.scenario import Advance, Restart, Steps
 from polyarch.diagnosis.engine.experiment import Conclusion, Finished, NotApplicable
 from polyarch.diagnosis.engine.scope import Scope
 from polyarch.diagnosis.engine.steps import Remark, Report
 from polyarch.diagnosis.findings.record import Finding
-from polyarch.diagnosis.lab.instances.steps import Advance, Restart
-from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle import hints
 from polyarch.diagnosis.oracle.aims import AT_A_CALL, KILLED, LOST_REPLY, LOST_REQUEST, Aim
 from polyarch.diagnosis.oracle.checkers.wording import name_of, told

@@ -8,8 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 
 from polyarch.diagnosis.checks.timers.day import Day
-from polyarch.diagnosis.lab.instances.steps import Advance, Outcome, Send
-from polyarch.diagnosis.lab.steps import Steps
+from polyarch.diagnosis.copy.scenario import Advance, Outcome, Send, Steps
 from polyarch.diagnosis.oracle.aims import LATE, Aim, Call
 from polyarch.diagnosis.oracle.passages import Moment
 from polyarch.diagnosis.oracle.usual.facts import place_of

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from polyarch.diagnosis.checks.architectures.findings import finding, some
-from polyarch.diagnosis.checks.architectures.plays import patient_run
+from polyarch.diagnosis.checks.architectures.plays import go_on, play
 from polyarch.diagnosis.checks.architectures.unchanged import Difference, is_as_shown
 from polyarch.diagnosis.checks.upgrades import remedies
 from polyarch.diagnosis.checks.upgrades.forms import form_change
@@ -17,13 +17,22 @@ from polyarch.diagnosis.checks.upgrades.plays import journey, review, send
 from polyarch.diagnosis.checks.upgrades.references import Phase, Turn, Versions, typed_words, value_of
 from polyarch.diagnosis.checks.upgrades.stages import BOTH_VERSIONS
 from polyarch.diagnosis.checks.upgrades.tasks import Installation, choose_the_migration
+from polyarch.diagnosis.copy.journey import Shown
+from polyarch.diagnosis.copy.scenario import (
+    FIRST,
+    SECOND,
+    Deploy,
+    Mark,
+    Outcome,
+    Outcomes,
+    Restart,
+    Restore,
+    Send,
+    Steps,
+    Unreadable,
+)
 from polyarch.diagnosis.engine.steps import Remark, Report, Withhold
 from polyarch.diagnosis.findings.request_names import route_of
-from polyarch.diagnosis.lab.instances.steps import FIRST, SECOND, Outcome, Restart, Restore, Run, Send
-from polyarch.diagnosis.lab.instances.version_steps import Deploy, Mark
-from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.runner.changes import Unreadable
-from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.checkers.pages import PageDifference
 from polyarch.own_systems.sandbox.versions.merging import NEW, OLD
 
@@ -33,17 +42,16 @@ _NO_SUCH_METHOD = 405, 501
 
 def learn_the_new(known: Versions, installation: Installation) -> Steps[None]:
     """In the copy to which the journey was shown."""
-    yield Restart(known.start)
-    run = yield from patient_run(known.new)
+    run = yield from play(known.new)
     known.new.runs.append(run)
     known.cut = _steps_to_the_most_rows([*run.values()])
     yield from _keep(known, NEW, run)
     yield Restore(known.full)
-    in_place = yield from _outcomes(known, review(known, FIRST))
+    in_place = yield from _outcomes(review(known, FIRST))
     yield from choose_the_migration(known, installation)
     yield Restart(known.full, (SECOND,))
     turns = review(known, SECOND)
-    elsewhere = yield from _outcomes(known, turns)
+    elsewhere = yield from _outcomes(turns)
     for turn, outcome in zip(turns, elsewhere):
         known.keep(NEW, turn.phase, outcome)
     typed = typed_words(known.steps)
@@ -63,7 +71,7 @@ def _steps_to_the_most_rows(outcomes: Sequence[Outcome]) -> int:
     return max(range(len(rows)), key=lambda steps: (rows[steps], steps))
 
 
-def _keep(known: Versions, version: int, run: Run) -> Steps[None]:
+def _keep(known: Versions, version: int, run: Outcomes) -> Steps[None]:
     """Take in a run that has just ended."""
     for outcome in run.values():
         known.keep(version, Phase.JOURNEY, outcome)
@@ -71,10 +79,10 @@ def _keep(known: Versions, version: int, run: Run) -> Steps[None]:
     known.full = run[later[0]].before if later else (yield from Mark())
 
 
-def _outcomes(known: Versions, turns: Sequence[Turn]) -> Steps[list[Outcome]]:
+def _outcomes(turns: Sequence[Turn]) -> Steps[list[Outcome]]:
     outcomes = []
     for turn in turns:
-        outcomes.append((yield from send(turn, known.patience(turn))))
+        outcomes.append((yield from send(turn)))
     return outcomes
 
 
@@ -87,18 +95,18 @@ def _has_lost(here: Outcome, there: Outcome, typed: frozenset[str]) -> bool:
 
 def learn_the_old(known: Versions) -> Steps[None]:
     """In a copy that the old version has just installed.  It ends in the state with the most rows."""
-    run = yield from patient_run(known.new)
+    run = yield from go_on(known.steps)
     yield from _keep(known, OLD, run)
     yield from _leave_out(known, run)
     old = known.processes(OLD)
     yield Deploy(known.full, old, anew=old)
     turns = review(known, OLD)
-    for turn, outcome in zip(turns, (yield from _outcomes(known, turns))):
+    for turn, outcome in zip(turns, (yield from _outcomes(turns))):
         known.keep(OLD, turn.phase, outcome)
     yield Deploy(known.full, old, anew=old)
 
 
-def _leave_out(known: Versions, run: Run) -> Steps[None]:
+def _leave_out(known: Versions, run: Outcomes) -> Steps[None]:
     """A step that the old version refuses may be new.  It may also be that the journey does not repeat in
     this copy, which must not pass for a change on purpose."""
     working = [step for step in known.new.compared if step.seen.answers[0].accepted]
@@ -124,7 +132,7 @@ def _leave_out(known: Versions, run: Run) -> Steps[None]:
         )
 
 
-def _report_a_refused_form(known: Versions, run: Run) -> Steps[None]:
+def _report_a_refused_form(known: Versions, run: Outcomes) -> Steps[None]:
     """Only the first write counts, since later ones may lack what that would have made."""
     step = next((step for step in known.left_out if not step.is_read), None)
     if step and run[step].response.status != 404 and (removed := form_change(known, step).removed):
@@ -156,7 +164,7 @@ def _is_absent(outcome: Outcome) -> Steps[bool]:
     yield Restore(outcome.before)
     target = re.sub(r"(/?)$", rf"/{_NOWHERE}\1", path, count=1)
     nowhere = yield from Send(
-        outcome.step, OLD, is_aside=True, edit=lambda sent: replace(sent, target=target)
+        outcome.step, OLD, is_aside=True, message=replace(outcome.step.sent, target=target)
     )
     made, usual = ({timed.call.name for timed in sent.seen.calls} for sent in (outcome, nowhere))
     return outcome.response.status == nowhere.response.status == 404 and made <= usual
@@ -170,14 +178,14 @@ def warm_up(known: Versions) -> Steps[None]:
     """Let the old version serve the journey, so that it has its connections and prepared statements when the
     schema changes.  It ends in the state before the journey."""
     turns, old = journey(known, OLD), known.processes(OLD)
-    cold = yield from _outcomes(known, turns)
+    cold = yield from _outcomes(turns)
     for outcome in cold:
         first = known.alone(OLD, Phase.JOURNEY, outcome.step)[0]
         if known.new.is_steady(outcome.step) and is_as_shown(first) and not is_as_shown(outcome):
             raise Unreadable(f"the old version alone does not repeat {outcome.step.name}")
         known.keep(OLD, Phase.JOURNEY, outcome)
     yield Restore(known.start)
-    warm = yield from _outcomes(known, turns)
+    warm = yield from _outcomes(turns)
     if remembers := any(map(known.difference, turns, warm)):
         known.remembers = True
         yield Remark(

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import contextlib
-import copy
 import dataclasses
 import functools
 import os
 import threading
 import time
 from collections.abc import Iterator
+from copy import copy as shallow_copy
 from typing import cast
 
 from msgspec.structs import replace
@@ -26,6 +26,8 @@ from polyarch.diagnosis.checks.upgrades.installation import (
     old_setup,
 )
 from polyarch.diagnosis.checks.upgrades.references import Versions
+from polyarch.diagnosis.copy.copy import Copy, Source, fresh_copy
+from polyarch.diagnosis.copy.scenario import TOO_LATE, Inventory, Mark, TakeStock, Unreadable
 from polyarch.diagnosis.engine.copies import Share, shared
 from polyarch.diagnosis.engine.experiment import Experiment
 from polyarch.diagnosis.engine.journey_copies import for_a_further_copy, number_of_copies
@@ -35,12 +37,6 @@ from polyarch.diagnosis.engine.steps import OBSTACLES
 from polyarch.diagnosis.findings.baseline_of_rows import beside
 from polyarch.diagnosis.findings.lines_of_versions import Code
 from polyarch.diagnosis.findings.record import Diagnosis, Finding
-from polyarch.diagnosis.lab.instances.version_stage import VersionStage
-from polyarch.diagnosis.lab.journey_lab import JourneyLab, Source, fresh_copy
-from polyarch.diagnosis.lab.journeys.safety import way_out
-from polyarch.diagnosis.lab.runner.changes import Inventory, Unreadable
-from polyarch.diagnosis.lab.runner.learning import IDLE
-from polyarch.diagnosis.lab.time_limit import TOO_LATE
 from polyarch.diagnosis.oracle.call_records import Calls
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.trial.spec import Question
@@ -108,7 +104,7 @@ class _Examination:
             with self._new_copy(source) as first:
                 old = self._learn_the_new(first)
             if old is not None:
-                self._upgrade(first.lab, old)
+                self._upgrade(first.copy, old)
         except (*OBSTACLES, SessionError) as why:
             if self.shown is None:
                 raise
@@ -122,67 +118,65 @@ class _Examination:
                 self._announced.add((finding.move, finding.cause))
                 source.announce(finding)
 
-    def _has_worked(self, experiment: Experiment, lab: JourneyLab) -> bool:
+    def _has_worked(self, experiment: Experiment, copy: Copy) -> bool:
         """Make the next experiment of the queue, which is this one."""
         try:
-            self.engine.run(lab)
+            self.engine.run(copy)
         finally:
-            self.starting += lab.starting
+            self.starting += copy.starting
         entry = self.engine.ledger.by_key[experiment.key]
         if entry.conclusion is None:
-            entry.obstacle = self.older.in_words(entry.obstacle or lab.obstacle or TOO_LATE)
+            entry.obstacle = self.older.in_words(entry.obstacle or copy.obstacle or TOO_LATE)
         return entry.conclusion is not None and not self.engine.ledger.findings_in(stages.MIGRATION)
 
     # -- the new version alone ----------------------------------------------------------------------------
 
     @contextlib.contextmanager
     def _new_copy(self, source: Source) -> Iterator[MoveExamination]:
-        system = copy.copy(self.system)
+        system = shallow_copy(self.system)
         system.doubled = tuple(programs_in(system.description, system.front_service))
         question = dataclasses.replace(self.question, architecture=system)
-        with fresh_copy(question, source, self.scope.repeat) as lab:
-            lab.stage = VersionStage(lab.origin, set())
-            yield MoveExamination(lab, self.scope)
+        with fresh_copy(question, source, self.scope.repeat) as copy:
+            copy.follow_the_versions()
+            yield MoveExamination(copy, self.scope)
 
     def _learn_the_new(self, first: MoveExamination) -> OldInstallation | None:
-        builders, started = builders_at_start(first.lab), first.lab.take_stock()
+        builders, started = builders_at_start(first.copy), first.copy.perform(TakeStock())
         prepared = started
 
         async def after_the_setup() -> None:
             nonlocal prepared
-            prepared = await first.visitor.changes.inventory()
+            prepared = await first.observer.changes.inventory()
 
         first.show(after_the_setup)
         self.gaps += first.gaps
         self.engine.deadline = first.engine.deadline
-        self.began, inventory = first.lab.ended, first.lab.take_stock()
+        self.began, inventory = first.copy.ended, first.copy.perform(TakeStock())
         self._note_the_journey(first, inventory)
-        if not self.known.steps or any(step.is_unsafe for step in first.lab.journey.shown):
+        if not self.known.steps or any(step.is_unsafe for step in first.copy.journey.shown):
             return None
         old = self._old_installation(first, inventory)
-        installation = installation_of(first.lab, self.older, builders, started, prepared)
+        installation = installation_of(first.copy, self.older, builders, started, prepared)
         alone = order.new_version_alone(self.known, installation)
         self.engine.plan([alone])
-        return old if self._has_worked(alone, first.lab) else None
+        return old if self._has_worked(alone, first.copy) else None
 
     def _note_the_journey(self, first: MoveExamination, inventory: Inventory) -> None:
         """Leave the setup out of the journey, because each version runs its own."""
-        lab, new = first.lab, first.known
+        copy, new = first.copy, first.known
         own = [step for step in new.steps if step.person != SETUP]
         if own and own != new.steps:
             new.start = own[0].before
         new.steps = own
-        if not (lab.workers or lab.hints or new.context.idle or new.context.background):
-            new.wait = 0.0
         self.known = Versions(
-            new=new, programs={NEW: new.programs}, workers={*lab.workers}, start=new.start, full=new.end,
-            fresh_schema=inventory.columns,
+            new=new, programs={NEW: new.programs}, workers={*copy.subject.workers}, start=new.start,
+            full=new.end, fresh_schema=inventory.columns,
         )  # fmt: skip
         self.shown = first.bare_record()
 
     def _old_installation(self, first: MoveExamination, inventory: Inventory) -> OldInstallation:
         """``Unreadable`` if the old version cannot be told from the new one, or cannot run beside it."""
-        older, new, journey = self.older, self.system.description, first.lab.journey.shown
+        older, new, journey = self.older, self.system.description, first.copy.journey.shown
         if older.description is None:
             raise Unreadable(f"the old version cannot run here: {older.obstacle}")
         if getattr(first.subject.sandbox, "mode", "namespaces") != "namespaces":
@@ -225,9 +219,9 @@ class _Examination:
 
     # -- the upgrade --------------------------------------------------------------------------------------
 
-    def _upgrade(self, first: JourneyLab, old: OldInstallation) -> None:
+    def _upgrade(self, first: Copy, old: OldInstallation) -> None:
         """The copy of the new version has ended, so forks can take along what it has taught."""
-        engine, is_apart = self.engine, not way_out(first.subject.sandbox) and threading.active_count() == 1
+        engine, is_apart = self.engine, not first.way_out and threading.active_count() == 1
         copies = min(2, number_of_copies(self.question, self.scope)) if is_apart else 1
         with_rows, without_rows = (
             order.with_the_rows(self.known),
@@ -236,29 +230,29 @@ class _Examination:
         with shared(copies, functools.partial(self._help, first, old), fixed=False) as engine.share:
             engine.plan([with_rows, without_rows])
             try:
-                with self._old_copy(first, old) as lab:
-                    has_worked = self._has_worked(with_rows, lab)
+                with self._old_copy(first, old) as copy:
+                    has_worked = self._has_worked(with_rows, copy)
             except KeyboardInterrupt:
                 engine.interrupt()
                 raise
         if has_worked and engine.untried:
-            with self._old_copy(first, old) as lab:
-                self._has_worked(without_rows, lab)
+            with self._old_copy(first, old) as copy:
+                self._has_worked(without_rows, copy)
 
-    def _help(self, first: JourneyLab, old: OldInstallation, share: Share) -> None:
+    def _help(self, first: Copy, old: OldInstallation, share: Share) -> None:
         """The work of the second copy."""
         share.join()
         self.question = for_a_further_copy(self.question, first.subject.sandbox.description.logs, share)
         engine = Engine(share)
         engine.deadline = self.engine.deadline
         engine.plan([order.without_the_rows(self.known, engine.ledger)])
-        with self._old_copy(first, old) as lab:
+        with self._old_copy(first, old) as copy:
             with contextlib.suppress(KeyboardInterrupt):
-                engine.run(lab)
+                engine.run(copy)
             engine.contribute(None)
 
     @contextlib.contextmanager
-    def _old_copy(self, first: JourneyLab, old: OldInstallation) -> Iterator[JourneyLab]:
+    def _old_copy(self, first: Copy, old: OldInstallation) -> Iterator[Copy]:
         older, known = self.older, self.known
         assert older.description is not None
         if time.monotonic() >= self.engine.deadline:
@@ -270,15 +264,13 @@ class _Examination:
             except SessionError as error:
                 raise Unreadable(f"the old version does not start by itself: {error}") from None
             self.starting += time.monotonic() - began
-            services = [found.subject.services[name] for name in found.versions.instances.services]
+            services = [found.subject.services[name] for name in found.instances.services]
             known.programs[OLD] = [service.name for service in services if not service.is_added]
             known.programs[NEW] = [service.name for service in services if service.has_spare]
-            if workers := [name for name in found.workers if name in known.programs[OLD]]:
-                known.workers.update(workers)
-                known.new.wait = max(known.new.wait, IDLE)
+            known.workers.update(name for name in found.subject.workers if name in known.programs[OLD])
             found.versions.code = {
                 OLD: Code(older.description, [older.tree / path for path in older.changed]),
                 NEW: Code(self.system.description, [older.new_tree / path for path in older.changed]),
             }
-            known.start = found.trial.perform(lambda _: found.origin.state())
+            known.start = found.perform(Mark())
             yield found

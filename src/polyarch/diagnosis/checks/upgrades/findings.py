@@ -12,11 +12,9 @@ from polyarch.core.redaction import redacted_data
 from polyarch.diagnosis.checks.architectures.findings import finding
 from polyarch.diagnosis.checks.upgrades.plays import Fault, Play
 from polyarch.diagnosis.checks.upgrades.references import Versions
+from polyarch.diagnosis.copy.scenario import Deploy, Locate, NoStart, Steps
 from polyarch.diagnosis.engine.steps import Report
 from polyarch.diagnosis.findings.record import Location, Moment, Severity
-from polyarch.diagnosis.lab.instances.steps import NoStart
-from polyarch.diagnosis.lab.instances.version_steps import Deploy, Locate
-from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.aims import SQLITE, Call
 from polyarch.diagnosis.oracle.usual.costs import service_of
 from polyarch.own_systems.sandbox.versions.merging import OLD

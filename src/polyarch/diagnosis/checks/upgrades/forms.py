@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from polyarch.core import Request, Response
 from polyarch.diagnosis.checks.upgrades.references import Phase, Versions
-from polyarch.diagnosis.lab.journeys.shown import Shown
+from polyarch.diagnosis.copy.journey import Shown
 from polyarch.own_systems.requests.markup import tags_of
 from polyarch.own_systems.sandbox.versions.merging import OLD
 

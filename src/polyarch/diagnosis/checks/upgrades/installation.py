@@ -8,13 +8,13 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from polyarch.diagnosis.checks.upgrades.tasks import Installation
-from polyarch.diagnosis.lab.instances.instances import NO_DATA
-from polyarch.diagnosis.lab.journey_lab import JourneyLab
-from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.runner.changes import Inventory
+from polyarch.diagnosis.copy.copy import Copy
+from polyarch.diagnosis.copy.journey import Shown
+from polyarch.diagnosis.copy.scenario import Inventory
 from polyarch.diagnosis.oracle.usual.costs import service_of
 from polyarch.own_systems.description.model import Description
 from polyarch.own_systems.description.settings import FILE
+from polyarch.own_systems.instruments.feeds.folders import NO_DATA
 from polyarch.own_systems.requests.job import Requests
 from polyarch.own_systems.requests.visits import Script
 from polyarch.own_systems.sandbox.versions.migration import Task, migration_in
@@ -32,14 +32,14 @@ def old_setup(older: Older, new: Requests) -> Script:
     return new.setup
 
 
-def builders_at_start(copy: JourneyLab) -> set[str]:
+def builders_at_start(copy: Copy) -> set[str]:
     """The services that have created tables in a server so far."""
     exchanges = copy.subject.wait(copy.subject.sandbox.exchanges)
     return {service_of(exchange.source) for exchange in exchanges if _BUILDS.search(exchange.what)}
 
 
 def installation_of(
-    copy: JourneyLab, older: Older, builders: set[str], started: Inventory, prepared: Inventory
+    copy: Copy, older: Older, builders: set[str], started: Inventory, prepared: Inventory
 ) -> Installation:
     """The inventories are those before and after the setup."""
     subject, old = copy.subject, older.description

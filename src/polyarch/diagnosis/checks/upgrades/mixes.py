@@ -12,9 +12,9 @@ from polyarch.diagnosis.checks.upgrades.forms import form_change
 from polyarch.diagnosis.checks.upgrades.open_pages import breaks_open_pages
 from polyarch.diagnosis.checks.upgrades.plays import Fault, Play, confirmed, faults_in
 from polyarch.diagnosis.checks.upgrades.references import Phase, Turn, Versions
+from polyarch.diagnosis.copy.journey import Shown
+from polyarch.diagnosis.copy.scenario import Steps
 from polyarch.diagnosis.engine.steps import Report, Withhold
-from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.outages import counted
 from polyarch.diagnosis.oracle.usual.costs import service_of
 from polyarch.own_systems.sandbox.versions.merging import NEW, OLD, TWIN

@@ -8,11 +8,10 @@ from msgspec.structs import replace
 
 from polyarch.diagnosis.checks.architectures import assets, live_pages
 from polyarch.diagnosis.checks.architectures.findings import finding
-from polyarch.diagnosis.checks.upgrades.references import Phase, Turn, Versions
+from polyarch.diagnosis.checks.upgrades.references import Phase, Versions
+from polyarch.diagnosis.copy.journey import Shown
+from polyarch.diagnosis.copy.scenario import Deploy, Steps
 from polyarch.diagnosis.engine.steps import Report
-from polyarch.diagnosis.lab.instances.version_steps import Deploy
-from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.steps import Steps
 from polyarch.own_systems.sandbox.versions.merging import NEW, OLD
 
 _AGE = {OLD: "old", NEW: "new"}
@@ -41,9 +40,7 @@ def breaks_open_pages(known: Versions, processes: Collection[str]) -> Steps[bool
 
 
 def _misses_a_message(known: Versions, steps: list[Shown], own: int, other: int) -> Steps[bool]:
-    missed = yield from live_pages.missed_message(
-        steps, lambda step: known.patience(Turn(step, own)), own, other
-    )
+    missed = yield from live_pages.missed_message(steps, own, other)
     if missed:
         evidence = (
             f"In the {_AGE[own]} version, {missed.stream.name} gets no message when the {_AGE[other]} one "

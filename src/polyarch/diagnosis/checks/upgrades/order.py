@@ -11,11 +11,10 @@ from polyarch.diagnosis.checks.upgrades import alone, mixes, rollout, timers, up
 from polyarch.diagnosis.checks.upgrades.references import Versions
 from polyarch.diagnosis.checks.upgrades.stages import BOTH_VERSIONS, MIGRATION, OLD_CODE, ROLLBACK, STAGES
 from polyarch.diagnosis.checks.upgrades.tasks import Installation
+from polyarch.diagnosis.copy.scenario import Deploy, Steps
 from polyarch.diagnosis.engine.experiment import Cell, Conclusion, Experiment, Finished
 from polyarch.diagnosis.engine.ledger import Ledger
 from polyarch.diagnosis.engine.steps import Perform
-from polyarch.diagnosis.lab.instances.version_steps import Deploy
-from polyarch.diagnosis.lab.steps import Steps
 from polyarch.own_systems.sandbox.versions.merging import OLD
 
 Part = Callable[[Versions], Steps[str | None]]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import functools
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
@@ -10,12 +9,9 @@ from polyarch.diagnosis.checks.architectures.findings import some
 from polyarch.diagnosis.checks.architectures.unchanged import Difference, late_writes
 from polyarch.diagnosis.checks.upgrades.forms import without_fields
 from polyarch.diagnosis.checks.upgrades.references import Phase, Turn, Versions
+from polyarch.diagnosis.copy.journey import Snapshot
+from polyarch.diagnosis.copy.scenario import Deploy, Outcome, ReadLogs, Relieve, Restore, Send, Steps
 from polyarch.diagnosis.engine.steps import Withhold
-from polyarch.diagnosis.lab.instances.steps import Outcome, Restore, Send
-from polyarch.diagnosis.lab.instances.version_steps import Deploy, ReadLogs, Relieve
-from polyarch.diagnosis.lab.journeys.shown import State
-from polyarch.diagnosis.lab.runner.plans import Patience
-from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.aims import Call
 from polyarch.own_systems.description.logs import cause_in, complains
 from polyarch.own_systems.sandbox.versions.merging import NEW, OLD
@@ -24,7 +20,7 @@ from polyarch.own_systems.sandbox.versions.merging import NEW, OLD
 class Play(NamedTuple):
     """Turns in a state, for some instances."""
 
-    state: State
+    state: Snapshot
     processes: Collection[str]
     turns: Sequence[Turn]
     relief: Collection[str] = ()
@@ -63,9 +59,9 @@ def review(known: Versions, instance: int) -> list[Turn]:
     ]
 
 
-def send(turn: Turn, patience: Patience) -> Steps[Outcome]:
+def send(turn: Turn) -> Steps[Outcome]:
     """One turn, which is not judged."""
-    outcome = yield from Send(turn.step, turn.instance, patience, is_aside=turn.is_aside)
+    outcome = yield from Send(turn.step, turn.instance, is_aside=turn.is_aside)
     yield from _undo(turn, outcome)
     return outcome
 
@@ -82,8 +78,8 @@ def faults_in(known: Versions, play: Play, *, anew: bool) -> Steps[dict[int, Fau
     yield ReadLogs()
     faults = {}
     for number, turn in enumerate(play.turns):
-        edit = functools.partial(without_fields, turn.lacks) if turn.lacks else None
-        outcome = yield from Send(turn.step, turn.instance, known.patience(turn), turn.is_aside, edit=edit)
+        message = without_fields(turn.lacks, turn.step.sent) if turn.lacks else None
+        outcome = yield from Send(turn.step, turn.instance, is_aside=turn.is_aside, message=message)
         if fault := (yield from _judge(known, play, turn, outcome)):
             faults[number] = fault
         yield from _undo(turn, outcome)
@@ -94,7 +90,7 @@ def _judge(known: Versions, play: Play, turn: Turn, outcome: Outcome) -> Steps[F
     own = known.alone(turn.version, turn.phase, turn.step)
     has_a_job = bool(play.relief) and turn.step not in known.left_out and bool(late_writes(own[0].seen))
     if has_a_job and known.missing_work(own, outcome.seen):
-        outcome = yield from Relieve(outcome, play.relief, _while_missing(known, own))
+        outcome = yield from Relieve(outcome, play.relief)
     difference = known.difference(turn, outcome)
     # An old worker need not do what only the new one does, but it must not fail at that.
     undone = known.missing_work(own, outcome.seen) if has_a_job else {}
@@ -116,10 +112,6 @@ def _error_in(known: Versions, log: str) -> str:
     """A library may wrap the store's error in one of its own, which does not name the column."""
     telling = (line for line in log.splitlines() if complains(line) and known.changed_name_in(line))
     return cause_in("\n".join(telling) or log)
-
-
-def _while_missing(known: Versions, samples: Sequence[Outcome]) -> Patience:
-    return lambda seen: known.new.wait if known.missing_work(samples, seen) else 0.0
 
 
 def _new_refusals(known: Versions, turn: Turn, outcome: Outcome) -> Iterator[tuple[Call, str]]:

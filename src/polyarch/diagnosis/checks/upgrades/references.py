@@ -14,13 +14,10 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from polyarch.diagnosis.checks.architectures.unchanged import Difference, Unchanged, is_work, late_writes
+from polyarch.diagnosis.checks.architectures.unchanged import Difference, Unchanged, is_work
 from polyarch.diagnosis.checks.upgrades.stored_values import converted
-from polyarch.diagnosis.lab.instances.steps import Outcome
-from polyarch.diagnosis.lab.journeys.shown import Shown, State
-from polyarch.diagnosis.lab.runner.changes import Column
-from polyarch.diagnosis.lab.runner.plans import Patience, no_patience
-from polyarch.diagnosis.lab.runner.visits import QUIET
+from polyarch.diagnosis.copy.journey import Shown, Snapshot
+from polyarch.diagnosis.copy.scenario import Column, Outcome
 from polyarch.diagnosis.oracle.checkers.pages import PageDifference
 from polyarch.diagnosis.oracle.checkers.times_of_day import with_clocks_alike
 from polyarch.diagnosis.oracle.checkers.wording import name_of, told
@@ -78,9 +75,9 @@ class Versions:
     """By version, the services that have an instance of it."""
     workers: set[str]
     """Those without a port."""
-    start: State
+    start: Snapshot
     """In the present copy, the state before the journey."""
-    full: State
+    full: Snapshot
     """There, the state with the most rows."""
     cut: int = 0
     """The number of steps that lead to it."""
@@ -147,19 +144,6 @@ class Versions:
         """Whether it is a read that writes in either version."""
         samples = (sample for version in (OLD, NEW) for sample in self.alone(version, Phase.JOURNEY, step))
         return step.is_read and any(sample.seen.changes or _writes(sample.seen) for sample in samples)
-
-    def patience(self, turn: Turn) -> Patience:
-        """Waits for the work that follows the answer in either version."""
-        samples = self.samples(turn) or self.alone(NEW, Phase.JOURNEY, turn.step)
-        if not any(late_writes(sample.seen) for sample in samples):
-            return no_patience
-        writes = min(_writes(sample.seen) for sample in samples)
-
-        def patience(seen: Observation) -> float:
-            is_undone = _writes(seen) < writes or self.missing_work(samples, seen)
-            return max(self.new.wait, QUIET) if is_undone else QUIET
-
-        return patience
 
     def difference(self, turn: Turn, outcome: Outcome) -> Difference | None:
         """What the mix owes, and has not delivered."""

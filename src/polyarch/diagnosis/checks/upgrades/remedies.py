@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from polyarch.diagnosis.checks.architectures.findings import some
 from polyarch.diagnosis.checks.upgrades.plays import Fault
 from polyarch.diagnosis.checks.upgrades.references import Versions
-from polyarch.diagnosis.lab.runner.changes import Column
+from polyarch.diagnosis.copy.scenario import Column
 
 _OF_A_PLAN = "cached plan must not change result type"
 FOR_A_NEW_FORM = "Accept both sets of fields in one release, and change the form only in the next."

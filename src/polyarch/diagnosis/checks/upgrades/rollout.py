@@ -8,10 +8,8 @@ from polyarch.diagnosis.checks.upgrades.findings import Setting, report
 from polyarch.diagnosis.checks.upgrades.plays import Play, confirmed, journey, review, send
 from polyarch.diagnosis.checks.upgrades.references import Versions
 from polyarch.diagnosis.checks.upgrades.upgrade import NEW_ON_OLD_DATA, OLD_ON_THE_NEW_SCHEMA, migrate
+from polyarch.diagnosis.copy.scenario import CannotTry, Deploy, Mark, NoStart, Steps
 from polyarch.diagnosis.engine.steps import Report
-from polyarch.diagnosis.lab.instances.steps import CannotTry, NoStart
-from polyarch.diagnosis.lab.instances.version_steps import Deploy, Mark
-from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.outages import counted
 from polyarch.own_systems.sandbox.versions.merging import NEW, OLD
 
@@ -51,7 +49,7 @@ def roll_back(known: Versions) -> Steps[str]:
     new, old = known.processes(NEW), known.processes(OLD)
     yield Deploy(known.start, new, anew=new if known.remembers else ())
     for turn in journey(known, NEW)[: known.cut]:
-        yield from send(turn, known.patience(turn))
+        yield from send(turn)
     for is_last in False, True:
         try:
             yield Deploy(None, old, anew=old)

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from polyarch.diagnosis.checks.architectures.unchanged import is_work
-from polyarch.diagnosis.lab.instances.steps import Outcome
+from polyarch.diagnosis.copy.scenario import Outcome
 from polyarch.diagnosis.oracle import hints
 from polyarch.diagnosis.oracle.observation import Context
 from polyarch.diagnosis.oracle.usual.facts import Place, place_of

@@ -7,11 +7,8 @@ from typing import NamedTuple
 
 from polyarch.diagnosis.checks.architectures.findings import some
 from polyarch.diagnosis.checks.upgrades.references import Versions
+from polyarch.diagnosis.copy.scenario import FIRST, Ran, Restore, RunTask, Steps, Unreadable
 from polyarch.diagnosis.engine.steps import Remark
-from polyarch.diagnosis.lab.instances.steps import FIRST, Restore
-from polyarch.diagnosis.lab.instances.version_steps import Ran, RunTask
-from polyarch.diagnosis.lab.runner.changes import Unreadable
-from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.usual.facts import facts_of, place_of
 from polyarch.own_systems.sandbox.versions.migration import AT_START, Task
 

@@ -9,10 +9,8 @@ from polyarch.diagnosis.checks.architectures.findings import finding
 from polyarch.diagnosis.checks.architectures.timers import DOUBLED, doses
 from polyarch.diagnosis.checks.timers.day import Timer, timers_in
 from polyarch.diagnosis.checks.upgrades.references import Versions
+from polyarch.diagnosis.copy.scenario import Advance, Deploy, NoStart, Restore, Steps
 from polyarch.diagnosis.engine.steps import Remark, Report, Withhold
-from polyarch.diagnosis.lab.instances.steps import Advance, NoStart, Restore
-from polyarch.diagnosis.lab.instances.version_steps import Deploy
-from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.checkers.wording import name_of, told
 from polyarch.diagnosis.oracle.passages import Passage
 from polyarch.diagnosis.oracle.usual.facts import Kind

@@ -14,11 +14,8 @@ from polyarch.diagnosis.checks.upgrades.references import Phase, Versions
 from polyarch.diagnosis.checks.upgrades.stages import BOTH_VERSIONS
 from polyarch.diagnosis.checks.upgrades.stored_values import lost, stored_by
 from polyarch.diagnosis.checks.upgrades.tasks import question_about
+from polyarch.diagnosis.copy.scenario import Deploy, Mark, NoStart, RunTask, Steps, TakeStock, Unreadable
 from polyarch.diagnosis.engine.steps import Remark, Report, Withhold
-from polyarch.diagnosis.lab.instances.steps import NoStart
-from polyarch.diagnosis.lab.instances.version_steps import Deploy, Mark, RunTask, TakeStock
-from polyarch.diagnosis.lab.runner.changes import Unreadable
-from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.outages import counted
 from polyarch.diagnosis.oracle.usual.facts import Place
 from polyarch.own_systems.sandbox.versions.merging import NEW, OLD

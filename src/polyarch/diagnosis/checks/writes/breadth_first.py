@@ -13,13 +13,11 @@ from functools import partial
 
 from polyarch.diagnosis.checks.writes.check import Asked, WriteCheck
 from polyarch.diagnosis.checks.writes.kind import BETWEEN, EXTRAS, OWN, RACES
+from polyarch.diagnosis.copy.journey import Rung, Shown, work_of
+from polyarch.diagnosis.copy.scenario import Control, Steps, Unreadable
 from polyarch.diagnosis.engine.experiment import Cell, Conclusion, Experiment, NotApplicable
 from polyarch.diagnosis.engine.steps import Schedule
 from polyarch.diagnosis.findings.record import OF_WRITES
-from polyarch.diagnosis.lab.journeys.selection import work_of
-from polyarch.diagnosis.lab.journeys.shown import Reset, Shown
-from polyarch.diagnosis.lab.runner.changes import Unreadable
-from polyarch.diagnosis.lab.steps import Control, Steps
 from polyarch.diagnosis.oracle.aims import KILLED, RACE, REFUSED, Call
 from polyarch.diagnosis.oracle.call_records import PROMISED
 
@@ -175,7 +173,7 @@ class BreadthFirst:
             [*(pair for pair in in_the_lane if not pair[1].is_first), *closing], lane
         ):
             partner = partners[experiment.run]
-            is_late = may_restart or (isinstance(partner, Shown) and partner.reset != Reset.REWIND)
+            is_late = may_restart or (isinstance(partner, Shown) and partner.rung != Rung.REWIND)
             experiment = dataclasses.replace(
                 experiment,
                 turn=_turn(write, experiment.turn, is_late),

@@ -10,13 +10,11 @@ from polyarch.diagnosis.checks.writes.calls.coverage import coverage
 from polyarch.diagnosis.checks.writes.calls.results import Result
 from polyarch.diagnosis.checks.writes.kind import ExperimentKind, Inquiry, all_kinds, wanted_kinds
 from polyarch.diagnosis.checks.writes.notes import Notes
+from polyarch.diagnosis.copy.journey import Journey, Request
 from polyarch.diagnosis.engine.experiment import Cell, Experiment
 from polyarch.diagnosis.engine.ledger import Ledger
 from polyarch.diagnosis.engine.scope import Scope
 from polyarch.diagnosis.findings.record import Finding
-from polyarch.diagnosis.lab.runner.lasting_faults import HOLD
-from polyarch.diagnosis.lab.runner.learning import Request
-from polyarch.diagnosis.lab.runner.perform import VisitRunner
 from polyarch.diagnosis.oracle.call_records import Calls
 
 Asked = tuple[ExperimentKind, Inquiry]
@@ -25,23 +23,16 @@ _FAULTS = 6
 
 
 class WriteCheck:
-    """The experiments on the requests of one runner."""
+    """The experiments on the requests of one copy."""
 
-    def __init__(self, runner: VisitRunner, scope: Scope, kinds: Sequence[ExperimentKind] = ()) -> None:
+    def __init__(self, journey: Journey, scope: Scope, kinds: Sequence[ExperimentKind] = ()) -> None:
         """``kinds``: by default, all that the scope wants."""
-        self.runner, self.scope = runner, scope
+        self.journey, self.scope = journey, scope
         self.kinds = kinds or wanted_kinds(scope)
-        self.notes = Notes(
-            scope=scope,
-            services=runner.visitor.services,
-            stage=runner.origin.stage,
-            in_vain=runner.in_vain,
-        )
+        self.notes = Notes(scope=scope, services=journey.observer.services)
         self.struck: set[str] = set()
         """The requests for which faults are planned."""
         self._keys: set[str] = set()
-        if scope.quick:
-            runner.origin.stage.faults.longest_delay = HOLD
 
     # -- planning -----------------------------------------------------------------------------------------
 
@@ -75,7 +66,7 @@ class WriteCheck:
                 run=inquiry.steps,
                 decides=tuple(Cell(name, column) for column in kind.decides),
                 kind=kind.name,
-                part=aim.part if aim else self.runner.visitor.subject.system.front_service,
+                part=aim.part if aim else self.journey.observer.subject.system.front_service,
                 fault=aim.way if aim else kind.way,
                 turn=(latest.get(series, 0), kind.rank),
                 series=" ".join(series),
@@ -113,7 +104,7 @@ class WriteCheck:
 
     def covered(self) -> Calls:
         """What this copy has tested, and what its results leave open.  The ledger adds to that."""
-        calls = coverage(self.runner, self.notes)
+        calls = coverage(self.journey, self.notes)
         for kind in self.kinds:
             calls = kind.coverage(self.notes, calls)
         return calls.plus(Calls(not_made=tuple(kind.name for kind in all_kinds())))

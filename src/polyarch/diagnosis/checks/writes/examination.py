@@ -13,17 +13,16 @@ from polyarch.diagnosis.checks.writes.breadth_first import BreadthFirst
 from polyarch.diagnosis.checks.writes.check import WriteCheck
 from polyarch.diagnosis.checks.writes.results import Results
 from polyarch.diagnosis.checks.writes.unseen import with_unseen_writes
+from polyarch.diagnosis.copy.copy import Copy, Source, fresh_copy
+from polyarch.diagnosis.copy.journey import Shown, work_of
+from polyarch.diagnosis.copy.scenario import Mark
 from polyarch.diagnosis.engine.copies import Share, Topic
 from polyarch.diagnosis.engine.experiment import Experiment
 from polyarch.diagnosis.engine.journey_copies import copies_for, deadline_of, lead
 from polyarch.diagnosis.engine.queue import Engine
 from polyarch.diagnosis.engine.scope import Scope
+from polyarch.diagnosis.findings.located import Traced, with_lines
 from polyarch.diagnosis.findings.record import Diagnosis, Finding, Moment
-from polyarch.diagnosis.lab.journey_lab import JourneyLab, Source, fresh_copy
-from polyarch.diagnosis.lab.journeys.locating import Traced, trace, with_hooks, with_lines
-from polyarch.diagnosis.lab.journeys.selection import work_of
-from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.time_limit import GRACE
 from polyarch.experiment.interrupts import Interrupted
 from polyarch.experiment.trial.spec import Question
 
@@ -35,39 +34,39 @@ def examine_writes(question: Question, source: Source, scope: Scope) -> Diagnosi
     """``Interrupted``: Ctrl-C ended the experiments early."""
     with (
         copies_for(question, source, scope, functools.partial(_help, scope)) as share,
-        fresh_copy(with_hooks(question), source, scope.repeat) as lab,
+        fresh_copy(question, source, scope.repeat, finds_lines=True) as copy,
     ):
-        lead(lab, share)
-        lab.show()
-        examination = WriteExamination(lab, scope, share)
+        lead(copy, share)
+        copy.show()
+        examination = WriteExamination(copy, scope, share)
         try:
             examination.test()
             found = examination.results.record()
             examination.trace(found.findings or ())
             of_others = (part.traced for part in examination.results.parts_of_others)
             found = with_lines(found, *examination.traces, *of_others)
-            found = with_unseen_writes(found, lab, scope, examination.engine.deadline)
-            found = with_time(found, lab, scope, examination.end, examination.engine.deadline)
+            found = with_unseen_writes(found, copy, scope, examination.engine.deadline)
+            found = with_time(found, copy, scope, examination.end, examination.engine.deadline)
         except KeyboardInterrupt:
-            lab.trial.stopped = True
+            copy.is_interrupted = True
             examination.engine.interrupt()
             raise Interrupted(replace(examination.results.record(), interrupted=True)) from None
         assert found.calls is not None
-        return replace(found, calls=replace(found.calls, seconds=round(time.monotonic() - lab.ended, 1)))
+        return replace(found, calls=replace(found.calls, seconds=round(time.monotonic() - copy.ended, 1)))
 
 
 def _help(scope: Scope, question: Question, source: Source, share: Share) -> None:
     """The work of a further copy."""
-    with fresh_copy(with_hooks(question), source, scope.repeat) as lab:
-        lab.show()
-        examination = WriteExamination(lab, scope, share)
+    with fresh_copy(question, source, scope.repeat, finds_lines=True) as copy:
+        copy.show()
+        examination = WriteExamination(copy, scope, share)
         try:
             examination.test()
             part = examination.results.part()
             examination.trace(part.findings)
             part = part._replace(traced=examination.traces[0])
         except KeyboardInterrupt:
-            lab.trial.stopped = True
+            copy.is_interrupted = True
             part = examination.results.part()
         examination.engine.contribute(part)
 
@@ -75,33 +74,30 @@ def _help(scope: Scope, question: Question, source: Source, share: Share) -> Non
 class WriteExamination:
     """One copy of a system, which has seen the journey."""
 
-    def __init__(self, lab: JourneyLab, scope: Scope, share: Share) -> None:
-        self.lab, self.scope, self.share = lab, scope, share
+    def __init__(self, copy: Copy, scope: Scope, share: Share) -> None:
+        self.copy, self.scope, self.share = copy, scope, share
         self.engine = Engine(share, is_thorough=scope.is_thorough)
-        self.engine.deadline = deadline_of(lab, share, scope)
-        self.engine.announce = lab.source.announce
-        self.writes = [write for write in lab.writes if scope.takes(write)]
-        check = WriteCheck(lab.runner, scope)
-        check.notes.readers = [step for step in lab.journey.shown if step.is_read and scope.takes(step)]
+        self.engine.deadline = deadline_of(copy, share, scope)
+        self.engine.announce = copy.source.announce
+        self.writes = [write for write in copy.writes if scope.takes(write)]
+        check = WriteCheck(copy.journey, scope)
+        check.notes.readers = [step for step in copy.journey.shown if step.is_read and scope.takes(step)]
         self.plan = BreadthFirst(check, self.writes, is_alone=share.is_alone)
-        self.results = Results(lab, self.engine, self.plan, self.writes)
+        self.results = Results(copy, self.engine, self.plan, self.writes)
         self.traces: list[Traced] = []
         self._traced: set[tuple[Moment, ...]] = set()
         """The stories whose lines have been sought."""
 
     def test(self) -> None:
         """Make the experiments."""
-        lab, engine, share = self.lab, self.engine, self.share
-        lab.invariants.begin()
-        lab.invariants.is_rewound, lab.origin.keeps_results = True, bool(lab.invariants.states)
-        self.end = lab.trial.perform(lambda _: lab.origin.state())
-        lab.prepare_controls(self.writes)
-        lab.origin.may_restart, lab.origin.deadline = True, engine.deadline + GRACE
+        copy, engine, share = self.copy, self.engine, self.share
+        copy.begin_experiments(self.writes, engine.deadline, is_quick=self.scope.quick)
+        self.end = copy.perform(Mark())
         self._agree_on_the_writes()
         engine.plan(self.plan.experiments())
         if share.fixed:
-            share.until_all_are_ready(lambda: lab.wait("waiting for the other copies"), engine.deadline)
-        engine.run(lab, meanwhile=lambda: self.trace(self.results.part().findings))
+            share.until_all_are_ready(lambda: copy.wait("waiting for the other copies"), engine.deadline)
+        engine.run(copy, meanwhile=lambda: self.trace(self.results.part().findings))
 
     def _agree_on_the_writes(self) -> None:
         """A further copy takes only the writes that have done there all that they did in the first."""
@@ -122,9 +118,9 @@ class WriteExamination:
         """Seek the stacks for those of the findings for which no copy has done so."""
         self._traced |= {finding.story for part in self.results.parts_of_others for finding in part.findings}
         check = self.plan.check
-        known = {check.runner: [*check.notes.writes, *check.notes.readers]}
+        requests = [*check.notes.writes, *check.notes.readers]
         new = [finding for finding in findings if finding.story not in self._traced]
-        self.traces.append(trace(new, known, self.lab.ended, self.engine.deadline))
+        self.traces.append(self.copy.find_lines(new, requests, self.engine.deadline))
         self._traced |= {finding.story for finding in new}
 
 

@@ -10,11 +10,11 @@ from typing import NamedTuple
 
 from polyarch.diagnosis.checks.writes import kinds
 from polyarch.diagnosis.checks.writes.notes import Notes
+from polyarch.diagnosis.copy.journey import Request
+from polyarch.diagnosis.copy.scenario import Steps
 from polyarch.diagnosis.engine.experiment import Conclusion
 from polyarch.diagnosis.engine.scope import Scope
 from polyarch.diagnosis.findings.record import Finding
-from polyarch.diagnosis.lab.runner.learning import Request
-from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.aims import AT_CALLS, Aim
 from polyarch.diagnosis.oracle.call_records import Calls
 

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, TypeVar
 
+from polyarch.diagnosis.copy.journey import Request
+from polyarch.diagnosis.copy.scenario import FIRST
 from polyarch.diagnosis.engine.scope import Scope
-from polyarch.diagnosis.lab.runner.learning import Request
-from polyarch.diagnosis.lab.runner.stage import Stage
 
 T = TypeVar("T")
 
@@ -25,15 +25,9 @@ class Notes:
     readers: Sequence[Request] = ()
     services: Mapping[str, str] = dataclasses.field(default_factory=dict)
     """The name that stands for each process."""
-    stage: Stage | None = None
-    in_vain: Collection[object] = ()
-    """What was waited for without success."""
+    other_instance: int = FIRST
+    """The instance that gets the second request of a race."""
     _values: dict[type, list[Any]] = dataclasses.field(default_factory=dict)
-
-    @property
-    def is_prompt(self) -> bool:
-        """Whether the journey has shown nothing that could finish work after an answer."""
-        return self.stage is not None and self.stage.is_prompt
 
     def add(self, value: object) -> None:
         """Keep a value under its type."""

@@ -16,6 +16,9 @@ from polyarch.diagnosis.checks.writes.calls.coverage import unmatched_once
 from polyarch.diagnosis.checks.writes.calls.on_pages import without_offers_for_pages
 from polyarch.diagnosis.checks.writes.calls.overlaps import Raced
 from polyarch.diagnosis.checks.writes.kind import all_kinds, wanted_kinds
+from polyarch.diagnosis.copy.copy import Copy
+from polyarch.diagnosis.copy.journey import Request, Shown, is_a_graphql_query
+from polyarch.diagnosis.copy.scenario import TOO_LATE
 from polyarch.diagnosis.engine.ledger import Entry, Ledger, not_fully_tested
 from polyarch.diagnosis.engine.queue import Engine
 from polyarch.diagnosis.findings.baseline import (
@@ -27,15 +30,11 @@ from polyarch.diagnosis.findings.baseline import (
     weaker_than,
 )
 from polyarch.diagnosis.findings.damage import has_same_rows, merged_by
+from polyarch.diagnosis.findings.located import Traced
 from polyarch.diagnosis.findings.merging import combined_calls, ranked
 from polyarch.diagnosis.findings.outside import gaps_outside
 from polyarch.diagnosis.findings.record import OF_A_SERVICE, OF_WRITES, Diagnosis, Finding
 from polyarch.diagnosis.findings.request_names import is_called, route_of, without_number
-from polyarch.diagnosis.lab.journey_lab import JourneyLab
-from polyarch.diagnosis.lab.journeys.locating import Traced
-from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.runner.learning import Request, is_a_graphql_query
-from polyarch.diagnosis.lab.time_limit import TOO_LATE
 from polyarch.diagnosis.oracle.aims import RACE
 from polyarch.diagnosis.oracle.call_records import Calls, Gap, Tested
 from polyarch.diagnosis.oracle.outages import counted
@@ -66,10 +65,14 @@ class Contributed(NamedTuple):
 class Results:
     """What is known so far."""
 
-    def __init__(self, lab: JourneyLab, engine: Engine, plan: BreadthFirst, writes: Sequence[Shown]) -> None:
-        self.lab, self.engine, self.plan, self._writes = lab, engine, plan, writes
-        self.trial, self.playing, self.invariants = lab.trial, lab.playing, lab.invariants
-        self.subject, self.ignored, self.scope = lab.subject, lab.invariants.stores.ignored, plan.check.scope
+    def __init__(self, copy: Copy, engine: Engine, plan: BreadthFirst, writes: Sequence[Shown]) -> None:
+        self.copy, self.engine, self.plan, self._writes = copy, engine, plan, writes
+        self.playing, self.invariants = copy.playing, copy.invariants
+        self.subject, self.ignored, self.scope = (
+            copy.subject,
+            copy.invariants.stores.ignored,
+            plan.check.scope,
+        )
         self.check = plan.check
 
     @property
@@ -97,7 +100,7 @@ class Results:
         return Contributed(
             findings=self.check.findings(self.engine.ledger),
             calls=self._own_calls(),
-            hosts=[] if self.trial.stopped else self.subject.wait(self.subject.sandbox.outside_hosts),
+            hosts=[] if self.copy.is_interrupted else self.subject.wait(self.subject.sandbox.outside_hosts),
             undecided=self.check.undecided,
             begun=[request.name for request in self.tested_requests()],
             needless=self.plan.needless,
@@ -116,7 +119,7 @@ class Results:
         undecided += self._why_cut_short()
         if not any(one.faults or one.races for one in calls.tested):
             undecided.append(NO_WRITE)
-        found = record_of_the_journey(self.lab, scope, {write.request for write in calls.tested})
+        found = record_of_the_journey(self.copy, scope, {write.request for write in calls.tested})
         found = replace(
             found,
             remarks=(*sentences(hosts), *found.remarks, *self._about_other_requests(calls)),
@@ -146,7 +149,8 @@ class Results:
         faults = Counter(result.request.name for result in self.check.results if result.seen.hit)
         races = Counter(pair.first.name for pair, _ in self.check.notes.of(Raced))
         tested = tuple(Tested(name, faults[name], races[name]) for name in {**faults, **races})
-        return replace(calls, tested=tested).with_gaps(self._interrupted())
+        calls = replace(calls, tested=tested, experiments=self.copy.experiments)
+        return calls.with_gaps(self._interrupted())
 
     def _interrupted(self) -> Iterator[Gap]:
         """For the writes that have not worked in all of their experiments."""
@@ -163,25 +167,25 @@ class Results:
         counts = {write.request: write for write in calls.kinds_of_write}
         planned = [name for part in parts for name in part.begun]
         calls = ledger.with_doubts(calls).with_gaps(self._untested(planned))
-        calls = in_the_journeys_order(calls, self.lab.journey.shown)
-        why = self.lab.obstacle or self.engine.why_unfinished(is_interrupted=self.trial.stopped)
+        calls = in_the_journeys_order(calls, self.copy.journey.shown)
+        why = self.copy.obstacle or self.engine.why_unfinished(is_interrupted=self.copy.is_interrupted)
         writes = {write.name for write in self.check.notes.writes}
         calls = ledger.with_open_cells(calls, writes, why)
         shown = (write.name for write in self.writes)
         names = dict.fromkeys([*shown, *planned, *(gap.request for gap in calls.gaps)])
         calls = replace(calls, tested=tuple(counts.get(name, Tested(name, 0, 0)) for name in names))
         calls = calls.with_new_gaps(self._without_evidence(calls))
-        return without_offers_for_pages(calls, self.playing.watcher.journey.shown)
+        return without_offers_for_pages(calls, self.copy.journey.shown)
 
     @property
     def _seconds(self) -> float:
-        return round(time.monotonic() - self.lab.ended, 1)
+        return round(time.monotonic() - self.copy.ended, 1)
 
     def _counts(self, entry: Entry) -> bool:
         return entry.has_begun or self.needless.isdisjoint(entry.rows)
 
     def _why_cut_short(self) -> Iterator[str]:
-        if stranded := self.lab.obstacle:
+        if stranded := self.copy.obstacle:
             yield stranded
         if time.monotonic() < self.engine.deadline:
             return
@@ -194,22 +198,22 @@ class Results:
             yield "the time limit left the pages that only read without any experiment"
 
     def _untested(self, planned: Collection[str]) -> Iterator[Gap]:
-        ended = "the run was interrupted" if self.trial.stopped else TOO_LATE
+        ended = "the run was interrupted" if self.copy.is_interrupted else TOO_LATE
         for write in self.writes:
             if write.name not in planned:
-                yield _not_tested(write, write.untested or self.lab.obstacle or ended)
+                yield _not_tested(write, write.untested or self.copy.obstacle or ended)
         for name, why in self.playing.problems().items():
             if name not in self.ignored:
                 yield Gap(name, OF_WRITES, f"{name} was not tested: {why.rstrip('.')}.")
         yield from self._visits_without_a_write()
-        if self.playing.watcher.unwatched:
+        if self.copy.recorder.unwatched:
             why = f"Only the first {MOST:,} requests were watched. Show the others in another run."
             yield Gap("later requests", OF_WRITES, why)
 
     def _visits_without_a_write(self) -> Iterator[Gap]:
         """A visit that names a write must show one.  The steps beside that, such as a login, need not."""
-        steps = [step for step in self.lab.journey.shown if step.script and not step.is_read]
-        routes = {route_of(write.name) for write in self.lab.writes} if steps else set()
+        steps = [step for step in self.copy.journey.shown if step.script and not step.is_read]
+        routes = {route_of(write.name) for write in self.copy.writes} if steps else set()
         writing = [
             step.script for step in steps if route_of(step.name) in routes or step.name in self.ignored
         ]
@@ -235,7 +239,7 @@ class Results:
     def _about_other_requests(self, calls: Calls) -> Iterator[str]:
         """Those whose methods suggest a write, and that are none."""
         if not self.scope.pair:
-            yield from unmatched_once(self.playing.watcher.visitor.context, calls)
+            yield from unmatched_once(self.copy.observer.context, calls)
         known = {*(route_of(one.name) for one in self.writes), *(one.request for one in calls.tested)}
         others = [one for one in self.playing.shown if not one.is_read and route_of(one.name) not in known]
         others = [one for one in others if one.name not in (*known, *self.ignored) and self.scope.takes(one)]

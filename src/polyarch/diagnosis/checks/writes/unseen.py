@@ -7,15 +7,14 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from polyarch.diagnosis.copy.copy import Copy
+from polyarch.diagnosis.copy.journey import Shown
+from polyarch.diagnosis.copy.scenario import Restart, Restore, Send, Steps
 from polyarch.diagnosis.engine.experiment import Conclusion, Experiment, Finished
 from polyarch.diagnosis.engine.queue import Engine
 from polyarch.diagnosis.engine.scope import Scope
 from polyarch.diagnosis.findings.record import Diagnosis
 from polyarch.diagnosis.findings.request_names import route_of
-from polyarch.diagnosis.lab.instances.steps import Restart, Restore, Send
-from polyarch.diagnosis.lab.journey_lab import JourneyLab
-from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.checkers.pages import page_difference
 from polyarch.diagnosis.oracle.observation import Page
 
@@ -23,9 +22,9 @@ _PAGES = 5
 """The different pages after a request that are read around it."""
 
 
-def with_unseen_writes(found: Diagnosis, lab: JourneyLab, scope: Scope, deadline: float) -> Diagnosis:
+def with_unseen_writes(found: Diagnosis, copy: Copy, scope: Scope, deadline: float) -> Diagnosis:
     """The record, in which each such write is an open question."""
-    suspects = [step for step in _without_changes(lab) if scope.takes(step) and _pages_after(step)]
+    suspects = [step for step in _without_changes(copy) if scope.takes(step) and _pages_after(step)]
     if not suspects or scope.call or scope.pair:
         return found
     changed: dict[str, str] = {}
@@ -33,17 +32,17 @@ def with_unseen_writes(found: Diagnosis, lab: JourneyLab, scope: Scope, deadline
     engine.deadline = deadline
     run = partial(_try_each, suspects, changed)
     engine.plan([Experiment(key="unseen writes", run=run, label="reading the later pages")])
-    engine.run(lab)
+    engine.run(copy)
     reason = "it changes {}, but no store that can be read and rewound"
     return replace(found, dropped=found.dropped | {name: reason.format(changed[name]) for name in changed})
 
 
-def _without_changes(lab: JourneyLab) -> list[Shown]:
+def _without_changes(copy: Copy) -> list[Shown]:
     """The first of each kind of request that may write by its method, and is no known write."""
-    routes, first = {route_of(write.name) for write in lab.writes}, dict[str, Shown]()
-    for step in lab.journey.shown:
+    routes, first = {route_of(write.name) for write in copy.writes}, dict[str, Shown]()
+    for step in copy.journey.shown:
         is_idle = not step.is_read and step.seen.answers[0].accepted and not step.seen.changes
-        is_wanted = not step.is_unsafe and step.name not in lab.visitor.context.ignored
+        is_wanted = not step.is_unsafe and step.name not in copy.observer.context.ignored
         if is_idle and is_wanted and route_of(step.name) not in routes:
             first.setdefault(route_of(step.name), step)
     return [*first.values()]

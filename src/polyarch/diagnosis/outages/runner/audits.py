@@ -6,14 +6,14 @@ from collections import Counter
 
 from polyarch.core import Failure
 from polyarch.core.control import Experimenter
-from polyarch.diagnosis.lab.load.users import Users
-from polyarch.diagnosis.lab.stores import Stores
-from polyarch.diagnosis.lab.subject import Subject, awaited
+from polyarch.diagnosis.copy.observing.stores import Stores
 from polyarch.diagnosis.oracle.checkers.consequences import Work
 from polyarch.diagnosis.oracle.outages import Observed
 from polyarch.diagnosis.oracle.ways import EVENTS, kills
+from polyarch.diagnosis.outages.load.users import Users
 from polyarch.diagnosis.outages.runner.caches import forget_refilled
 from polyarch.diagnosis.outages.runner.late_work import IN_VAIN, LateWork
+from polyarch.diagnosis.outages.subject import Subject, awaited
 from polyarch.diagnosis.outages.traffic import Traffic
 from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.requests.job import Audit, is_confirmed

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import dataclasses
+import functools
 from collections.abc import Collection
 
-from polyarch.diagnosis.lab.stores import Stores
+from polyarch.diagnosis.copy.observing.stores import Stores
 from polyarch.diagnosis.oracle.outages import Observed
 from polyarch.own_systems.products.product import Contents
 from polyarch.runtimes.links.protocols.names import without_values
@@ -14,7 +15,7 @@ from polyarch.runtimes.links.protocols.names import without_values
 def forget_refilled(stores: Stores, seen: Observed) -> None:
     """Withdraw the loss of keys that requests have brought back."""
     if seen.loss and seen.before and seen.before.unit == "key":
-        now = stores.subject.session.outside(stores.look(seen.part, seen.before.sizes))
+        now = stores.subject.wait(functools.partial(stores.look, seen.part, seen.before.sizes))
         named = stores.subject.is_cache(seen.part)
         if now is not None and has_refilled(seen.before, now, named=named, lost=seen.loss.names):
             seen.loss, seen.before = None, dataclasses.replace(seen.before, forgets={}, folder="")

@@ -10,11 +10,11 @@ from msgspec.structs import replace
 
 from polyarch.core import Done
 from polyarch.core.control import Experimenter
-from polyarch.diagnosis.lab.load.first_aid import logged_errors
-from polyarch.diagnosis.lab.load.first_requests import FirstRequests
-from polyarch.diagnosis.lab.load.users import Scripted, Users
 from polyarch.diagnosis.oracle.observation import Undisturbed
 from polyarch.diagnosis.oracle.usual.system import REGULAR, SHAKY, UsualSystem
+from polyarch.diagnosis.outages.load.first_aid import logged_errors
+from polyarch.diagnosis.outages.load.first_requests import FirstRequests
+from polyarch.diagnosis.outages.load.users import Scripted, Users
 from polyarch.diagnosis.outages.runner.undisturbed import Observer
 from polyarch.diagnosis.outages.traffic import Traffic
 from polyarch.experiment.load.generator import Load, LoadResult

@@ -11,14 +11,14 @@ from msgspec.structs import replace
 
 from polyarch.core import Done
 from polyarch.core.control import Experimenter
-from polyarch.diagnosis.lab.load.users import Scripted
-from polyarch.diagnosis.lab.subject import awaited
 from polyarch.diagnosis.oracle.outages import Loss, counted
 from polyarch.diagnosis.oracle.usual.costs import service_of
 from polyarch.diagnosis.oracle.ways import BACKLOG, DEPLOY, IDLE_RESTART, LATE_START
 from polyarch.diagnosis.outages.downtimes import Acted, Downtime, Event, Target
+from polyarch.diagnosis.outages.load.users import Scripted
 from polyarch.diagnosis.outages.runner.probes import Probe, prepared
 from polyarch.diagnosis.outages.runner.steady import SteadyLoad
+from polyarch.diagnosis.outages.subject import awaited
 from polyarch.own_systems.instruments.messages import CLIENT
 from polyarch.own_systems.requests.statuses import words_of
 from polyarch.runtimes.component import ComponentError

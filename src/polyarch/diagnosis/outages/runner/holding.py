@@ -8,13 +8,13 @@ import math
 import msgspec
 
 from polyarch.core.control import Experimenter
-from polyarch.diagnosis.lab.subject import awaited
 from polyarch.diagnosis.oracle.outages import Wait
 from polyarch.diagnosis.oracle.ways import WAYS, kills
 from polyarch.diagnosis.outages.downtimes import Acted, Target, Waiting
 from polyarch.diagnosis.outages.runner.probes import prepared, shielded
 from polyarch.diagnosis.outages.runner.steady import SteadyLoad
 from polyarch.diagnosis.outages.runner.timeouts import Stopwatch
+from polyarch.diagnosis.outages.subject import awaited
 from polyarch.own_systems.requests.statuses import CONNECTIONS
 
 _UNMEASURED = 5.0

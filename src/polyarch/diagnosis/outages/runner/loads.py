@@ -9,10 +9,8 @@ from msgspec.structs import replace
 
 from polyarch.core import Done
 from polyarch.core.control import Experimenter
-from polyarch.diagnosis.lab.runner.changes import Unreadable
-from polyarch.diagnosis.lab.runner.learning import Learner, Request
-from polyarch.diagnosis.lab.runner.visits import answer_of, mark_of
-from polyarch.diagnosis.lab.subject import awaited
+from polyarch.diagnosis.copy.journey import Request
+from polyarch.diagnosis.copy.scenario import Unreadable
 from polyarch.diagnosis.oracle.checkers.loads import LoadChecker, why_incomparable
 from polyarch.diagnosis.oracle.checkers.totals import Rates, Step
 from polyarch.diagnosis.oracle.observation import Observation
@@ -21,6 +19,9 @@ from polyarch.diagnosis.oracle.usual.effects import Pattern
 from polyarch.diagnosis.oracle.usual.facts import place_of
 from polyarch.diagnosis.oracle.usual.requests import Usual
 from polyarch.diagnosis.outages.runner.late_work import IN_VAIN, LateWork
+from polyarch.diagnosis.outages.runner.learning import Learner
+from polyarch.diagnosis.outages.runner.visits import answer_of, mark_of
+from polyarch.diagnosis.outages.subject import awaited
 from polyarch.own_systems.instruments.feeds.feed import net
 
 
@@ -62,7 +63,7 @@ class Loads:
         """Look at the stores before a load."""
         if self.rates:
             await awaited(self.visitor.find_stores())
-            await self._watch(x, self.rates)
+            await self._watch(self.rates)
         await awaited(self.visitor.changes.close())
 
     async def end(
@@ -75,7 +76,7 @@ class Loads:
         if self.rates and not seen.gap:
             seen = await self._observe(x, self.rates, history)
             if self.undisturbed is None and self.rates.breaches(seen):
-                await self._watch(x, self.rates)
+                await self._watch(self.rates)
                 self.undisturbed = await self._observe(x, self.rates, await self.control(x))
         if self.rates and self.rates.sent:
             await awaited(self.visitor.rest())
@@ -96,9 +97,9 @@ class Loads:
             return 0
         return sum(change.after is None and place_of(change) in growing for change in changes)
 
-    async def _watch(self, x: Experimenter, rates: Rates) -> None:
+    async def _watch(self, rates: Rates) -> None:
         if rates.sent:
-            await self.visitor.watch(x, only=rates.sent)
+            await awaited(self.visitor.watch(only=rates.sent))
 
     async def _observe(self, x: Experimenter, rates: Rates, history: Sequence[Done]) -> Observation:
         seen = Observation(answers=tuple(replace(answer_of(d.name, d), mark=mark_of(d)) for d in history))
@@ -109,7 +110,7 @@ class Loads:
             except Unreadable as error:
                 return Observation(gap=str(error))
             if rates.sent:
-                await self.visitor.fetch()
+                await awaited(self.visitor.fetch())
             seen = replace(seen, changes=changes, calls=self.visitor.calls("") if rates.sent else ())
             is_short = any(one.kind != "twice" for one in rates.breaches(seen, unreliable))
             if not (rates.is_pending(seen) or is_short):

@@ -9,20 +9,21 @@ from typing import cast
 from msgspec.structs import replace
 
 from polyarch.core.control import Experimenter
-from polyarch.diagnosis.lab.load.users import Scripted
-from polyarch.diagnosis.lab.runner.changes import Unreadable
-from polyarch.diagnosis.lab.runner.learning import Learner, name_of, names_a_write
-from polyarch.diagnosis.lab.runner.plans import LoadPlan
-from polyarch.diagnosis.lab.runner.visits import Visitor
-from polyarch.diagnosis.lab.subject import awaited
+from polyarch.diagnosis.copy.journey import name_of, names_a_write
+from polyarch.diagnosis.copy.scenario import Unreadable
 from polyarch.diagnosis.oracle.observation import Observation
 from polyarch.diagnosis.oracle.ways import EVENTS
+from polyarch.diagnosis.outages.load.users import Scripted
+from polyarch.diagnosis.outages.plans import LoadPlan
 from polyarch.diagnosis.outages.runner.caches import forget_refilled
 from polyarch.diagnosis.outages.runner.events import event
 from polyarch.diagnosis.outages.runner.holding import brief_fault, lasting_fault
+from polyarch.diagnosis.outages.runner.learning import Learner
 from polyarch.diagnosis.outages.runner.loads import Loads
 from polyarch.diagnosis.outages.runner.schedules import scheduled_faults
 from polyarch.diagnosis.outages.runner.steady import Action, SteadyLoad
+from polyarch.diagnosis.outages.runner.visits import Visitor
+from polyarch.diagnosis.outages.subject import awaited
 from polyarch.own_systems.instruments.messages import CLIENT
 from polyarch.own_systems.requests.visits import Script, label
 

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable
 
 from polyarch.core import Done, Operation, Task
 from polyarch.core.control import Experimenter
-from polyarch.diagnosis.lab.load.users import Scripted, Users
+from polyarch.diagnosis.outages.load.users import Scripted, Users
 from polyarch.own_systems.requests.visits import label
 
 _MOST = 24

@@ -15,13 +15,13 @@ from polyarch.checking.shrinking.reducer import rebased
 from polyarch.core.control import Experimenter
 from polyarch.core.limits import SCHEDULE
 from polyarch.core.records import Record
-from polyarch.diagnosis.lab.runner.plans import Fault
-from polyarch.diagnosis.lab.subject import awaited
 from polyarch.diagnosis.oracle.aims import AT_A_CALL, parse_call
 from polyarch.diagnosis.oracle.usual.costs import service_of
 from polyarch.diagnosis.oracle.ways import kills
 from polyarch.diagnosis.outages.downtimes import Acted, Downtime, Target
+from polyarch.diagnosis.outages.plans import Fault
 from polyarch.diagnosis.outages.runner.steady import SteadyLoad, Strike
+from polyarch.diagnosis.outages.subject import awaited
 from polyarch.experiment.results.stored import SYSTEM_CHECK
 from polyarch.experiment.trial.spec import Question
 from polyarch.own_systems.system import OwnSystem

@@ -14,10 +14,7 @@ from msgspec.structs import replace
 from polyarch.core import Done
 from polyarch.core.control import Experimenter
 from polyarch.core.records import Record
-from polyarch.diagnosis.lab.load.users import Users
-from polyarch.diagnosis.lab.runner.plans import LoadPlan
-from polyarch.diagnosis.lab.stores import Stores, loss_of
-from polyarch.diagnosis.lab.subject import awaited
+from polyarch.diagnosis.copy.observing.stores import Stores, loss_of
 from polyarch.diagnosis.oracle.checkers.consequences import Answers
 from polyarch.diagnosis.oracle.outages import BACKING_OFF, LiveOutage, Observed, Wait
 from polyarch.diagnosis.oracle.usual.costs import repeated_writes, service_of
@@ -26,6 +23,9 @@ from polyarch.diagnosis.oracle.usual.system import UsualSystem
 from polyarch.diagnosis.oracle.usual.topology import Topology
 from polyarch.diagnosis.oracle.ways import POWER, WAYS, kills
 from polyarch.diagnosis.outages.downtimes import Acted, Aftermath, Downtime, Situation, Target, view_of
+from polyarch.diagnosis.outages.load.users import Users
+from polyarch.diagnosis.outages.plans import LoadPlan
+from polyarch.diagnosis.outages.subject import Subject, awaited
 from polyarch.experiment.probes.outage import Repair, break_process, healing
 from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.description.model import members_with
@@ -75,7 +75,7 @@ class SteadyLoad:
 
     def __init__(self, trial: Trial, users: Users, system: UsualSystem, stores: Stores) -> None:
         self.trial, self.users, self.system, self.stores = trial, users, system, stores
-        self.subject, self.reach = stores.subject, system.reach
+        self.subject, self.reach = cast("Subject", stores.subject), system.reach
         self.usual = dict(system.durations)
         """The kinds of request that still work, with their durations."""
         self.busy = set(system.busy)

@@ -11,11 +11,11 @@ from collections.abc import Sequence
 
 from polyarch.core import Task
 from polyarch.core.control import Experimenter
-from polyarch.diagnosis.lab.subject import Subject, awaited
 from polyarch.diagnosis.oracle.outages import Wait
 from polyarch.diagnosis.oracle.usual.costs import service_of
 from polyarch.diagnosis.oracle.usual.reach import Call, Reach, call_of
 from polyarch.diagnosis.outages.runner.probes import Probe
+from polyarch.diagnosis.outages.subject import Subject, awaited
 from polyarch.own_systems.instruments.messages import CLIENT
 from polyarch.own_systems.instruments.operations import Connection
 from polyarch.runtimes.links.ledger import Exchange

@@ -12,12 +12,12 @@ from msgspec.structs import replace
 
 from polyarch.core import Done, Operation
 from polyarch.core.control import Experimenter
-from polyarch.diagnosis.lab.load.users import Scripted
-from polyarch.diagnosis.lab.runner.wire_log import calls_in
-from polyarch.diagnosis.lab.subject import Subject, awaited
+from polyarch.diagnosis.copy.observing.wire_log import calls_in
 from polyarch.diagnosis.oracle.observation import Observation
 from polyarch.diagnosis.oracle.usual.costs import service_of
 from polyarch.diagnosis.oracle.usual.topology import most_alike
+from polyarch.diagnosis.outages.load.users import Scripted
+from polyarch.diagnosis.outages.subject import Subject, awaited
 from polyarch.experiment.trial.trial import Trial
 from polyarch.own_systems.instruments.messages import CLIENT
 from polyarch.own_systems.requests.visits import USERS, Script

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from polyarch.core import Failure
 from polyarch.core.control import Experimenter
-from polyarch.diagnosis.lab.load.users import Scripted
 from polyarch.diagnosis.oracle.usual.costs import service_of
+from polyarch.diagnosis.outages.load.users import Scripted
 from polyarch.diagnosis.outages.runner.steady import SteadyLoad
 from polyarch.own_systems.requests.job import is_confirmed
 

@@ -14,6 +14,8 @@ from typing import NamedTuple
 
 MOST_FILES = 100_000
 """Listing a larger folder would take about a second at each look."""
+NO_DATA = re.compile(r"/__pycache__(/|$)|/node_modules/|\.(log|pid|sock)$|/hsperfdata_")
+"""The paths of files that programs write for themselves."""
 _INSTALLED = ("__pycache__", "node_modules", "site-packages")
 
 

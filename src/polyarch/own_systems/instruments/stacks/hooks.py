@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import io
+import os
 import re
 import zipfile
 from collections.abc import Mapping, Sequence
@@ -76,3 +77,8 @@ def _with_defaults(project: str) -> frozenset[str]:
                     if is_script or file.read(2) == b"#!":
                         names.update(*_DEFAULT.findall(file.read(_SCRIPT_BYTES).decode(errors="replace")))
     return frozenset(names)
+
+
+def are_wanted() -> bool:
+    """Whether the user lets programs get the hooks."""
+    return os.environ.get(FOLDER) != "off"

@@ -20,11 +20,10 @@ from polyarch.diagnosis.checks.architectures.local_state import CREDENTIALS
 from polyarch.diagnosis.checks.architectures.move import Move
 from polyarch.diagnosis.checks.architectures.plays import distinct
 from polyarch.diagnosis.checks.architectures.unchanged import Difference, Unchanged, page_clause
+from polyarch.diagnosis.copy.journey import Shown
+from polyarch.diagnosis.copy.scenario import CannotTry, Outcome, Restart, Restore, Send, Steps
 from polyarch.diagnosis.engine.steps import Remark, Report, Require
 from polyarch.diagnosis.findings.record import Finding
-from polyarch.diagnosis.lab.instances.steps import CannotTry, Outcome, Restart, Restore, Send
-from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.checkers.pages import page_difference
 from polyarch.diagnosis.oracle.observation import Page
 from polyarch.diagnosis.oracle.outages import counted
@@ -95,7 +94,7 @@ class _Survey:
         wanted = {*distinct(self.known)}
         yield Restart(self.known.start)
         for step in self.known.steps:
-            outcome = yield from Send(step, patience=self.known.patience(step))
+            outcome = yield from Send(step)
             is_page = step.sent.method == "GET" and self.known.is_steady(step)
             personal = _personal(outcome.sent.headers)
             if _credentials(personal) != _credentials(

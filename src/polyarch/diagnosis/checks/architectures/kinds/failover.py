@@ -18,18 +18,27 @@ from polyarch.diagnosis.checks.architectures.kinds.replicas import can_run_toget
 from polyarch.diagnosis.checks.architectures.move import Move
 from polyarch.diagnosis.checks.architectures.plays import go_on
 from polyarch.diagnosis.checks.architectures.unchanged import Unchanged, page_clause
+from polyarch.diagnosis.copy.journey import Shown
+from polyarch.diagnosis.copy.scenario import (
+    BOTH,
+    Attach,
+    Detach,
+    Endure,
+    Endured,
+    Failing,
+    Operate,
+    Restart,
+    Steps,
+    WorksAfterRestart,
+)
 from polyarch.diagnosis.engine.steps import Remark, Report, Require, Withhold
 from polyarch.diagnosis.findings.record import Finding, Severity
-from polyarch.diagnosis.lab.instances.failures import Endure, Endured, Failing, WorksAfterRestart
-from polyarch.diagnosis.lab.instances.steps import BOTH, Attach, Detach, Operate, Restart
-from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.outages import counted
 from polyarch.own_systems.products.attachments.database import POSTGRESQL
 from polyarch.own_systems.products.attachments.pair import DETECTION, Pair
 
 Fault = Callable[[Pair], Awaitable[None]]
-PATIENCE = 15.0
+ALLOWANCE = 15.0
 """Seconds after the promotion within which the application must recover."""
 _MOST_READS = 8
 _WORDS = {
@@ -96,12 +105,12 @@ def _endure(
         end = 1 + (steps.index(page) if page in steps and page.at < writes[len(earlier)].at else start)
     else:
         start = end = steps.index(writes[0]) if writes else 0
-    yield from go_on(known, steps[:start])
+    yield from go_on(steps[:start])
     usual = {step: [sample.page for sample in known.samples(step)] for step in known.compared}
     before, after = steps[start:end], steps[end:]
     return (
         yield from Endure(
-            fault, _reads(known, start), before, after, usual, unsteady, PATIENCE, is_a_rehearsal
+            fault, _reads(known, start), before, after, usual, unsteady, ALLOWANCE, is_a_rehearsal
         )
     )
 
@@ -162,7 +171,7 @@ def _after_a_crash(known: Unchanged, unsteady: set[Shown]) -> Steps[_Trial]:
         trial = yield from _fail_over(known, Pair.crash, unsteady)
     endured = trial.endured
     if endured.failing and first.needs_a_restart and trial.needs_a_restart:
-        evidence = f"{PATIENCE:.0f} s after the standby has taken over, {_clause(endured.failing)}."
+        evidence = f"{ALLOWANCE:.0f} s after the standby has taken over, {_clause(endured.failing)}."
         if endured.exited:
             evidence += f" {some(endured.exited)} has exited."
         evidence += " After a restart, it works."
@@ -196,7 +205,7 @@ def _after_a_switchover(known: Unchanged, unsteady: set[Shown]) -> Steps[None]:
         cause, advice = _why_it_wrote(again.exempt)
         evidence += f"{cause}, and {counted(again.lost, 'confirmed write')} went there."
     elif failing and first.needs_a_restart and again.needs_a_restart:
-        evidence += f"{PATIENCE:.0f} s later, {_clause(failing)}. After a restart, it works."
+        evidence += f"{ALLOWANCE:.0f} s later, {_clause(failing)}. After a restart, it works."
     elif failing or first.endured.failing:
         yield Withhold("a step failed after a switchover, but the old connections were not shown to cause it")
         return

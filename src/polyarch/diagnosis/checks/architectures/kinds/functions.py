@@ -13,18 +13,15 @@ from polyarch.diagnosis.checks.architectures.local_state import Cause, Suspect, 
 from polyarch.diagnosis.checks.architectures.move import Move
 from polyarch.diagnosis.checks.architectures.plays import before, distinct, play, probe
 from polyarch.diagnosis.checks.architectures.unchanged import Difference, Unchanged
+from polyarch.diagnosis.copy.journey import Shown
+from polyarch.diagnosis.copy.scenario import FIRST, SECOND, CannotTry, Fault, Outcome, Restart, Send, Steps
 from polyarch.diagnosis.engine.steps import Remark, Report, Withhold
-from polyarch.diagnosis.lab.instances.steps import FIRST, SECOND, CannotTry, Outcome, Restart, Send
-from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.steps import Steps
-from polyarch.diagnosis.oracle.aims import Call
+from polyarch.diagnosis.oracle.aims import RACE, Call
 from polyarch.diagnosis.oracle.checkers.wording import told
 from polyarch.diagnosis.oracle.outages import counted
 from polyarch.diagnosis.oracle.usual.sent import is_write
 
 _PLACE = "On a new instance"
-_AWAITED = 0.3
-"""Seconds for which a write is held.  A handler that does not wait for it has answered by then."""
 
 
 def experiments(known: Unchanged) -> Steps[str]:
@@ -82,17 +79,17 @@ def _invoke(known: Unchanged, usual: Outcome, *, freezes: bool) -> Steps[Differe
     step = usual.step
     yield Restart(usual.before, (SECOND,), keeps_files=True)
     if not freezes:
-        return known.difference((yield from Send(step, SECOND, known.patience(step))), usual)
+        return known.difference((yield from Send(step, SECOND)), usual)
     # A worker's call would start a function again.
     woken = {
         timed.call.callee
         for timed in usual.seen.calls
         if timed.call.caller not in known.servers and timed.begin > usual.seen.answers[0].seconds
     }
-    frozen = [name for name in known.servers if name not in woken]
+    frozen = tuple(name for name in known.servers if name not in woken)
     held = _doubtful_write(known, step)
-    held = held if held and held.caller in frozen else None
-    outcome = yield from Send(step, SECOND, known.patience(step), held=held, seconds=_AWAITED, frozen=frozen)
+    faults = (Fault(held, RACE),) if held and held.caller in frozen else ()
+    outcome = yield from Send(step, SECOND, faults, frozen=frozen)
     return known.difference(outcome, usual)
 
 

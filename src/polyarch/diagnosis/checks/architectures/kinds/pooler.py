@@ -15,11 +15,10 @@ from polyarch.diagnosis.checks.architectures.findings import finding, some
 from polyarch.diagnosis.checks.architectures.move import Move
 from polyarch.diagnosis.checks.architectures.plays import play
 from polyarch.diagnosis.checks.architectures.unchanged import Difference, Unchanged
+from polyarch.diagnosis.copy.journey import Shown
+from polyarch.diagnosis.copy.scenario import Attach, Detach, NoStart, Restart, Send, Steps
 from polyarch.diagnosis.engine.steps import Remark, Report, Require, Withhold
 from polyarch.diagnosis.findings.record import Finding
-from polyarch.diagnosis.lab.instances.steps import Attach, Detach, NoStart, Restart, Send
-from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.outages import counted
 from polyarch.own_systems.products.catalogue.postgresql.pooler import Mode, about_prepared_statements
 from polyarch.own_systems.products.catalogue.postgresql.session_state import Feature, SessionState
@@ -103,7 +102,7 @@ def _behind(known: Unchanged, mode: Mode) -> Steps[_Pass]:
     done.missed[None], is_spoiled = {*done.state.errors}, False
     for at, step in enumerate(() if done.no_start else known.steps):
         earlier = len(done.state.errors)
-        outcome = yield from Send(step, patience=known.patience(step))
+        outcome = yield from Send(step)
         done.missed[step] = {*done.state.errors[earlier:]}
         if not (difference := known.difference(outcome)):
             continue

@@ -13,11 +13,10 @@ from polyarch.diagnosis.checks.architectures.findings import call_naming, findin
 from polyarch.diagnosis.checks.architectures.move import Move
 from polyarch.diagnosis.checks.architectures.plays import before, distinct, play
 from polyarch.diagnosis.checks.architectures.unchanged import Difference, Unchanged
+from polyarch.diagnosis.copy.journey import Shown
+from polyarch.diagnosis.copy.scenario import Attach, CannotTry, Detach, Operate, Restart, Restore, Send, Steps
 from polyarch.diagnosis.engine.steps import Remark, Report, Require, Withhold
 from polyarch.diagnosis.findings.record import Finding, Severity
-from polyarch.diagnosis.lab.instances.steps import Attach, CannotTry, Detach, Operate, Restart, Restore, Send
-from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.steps import Steps
 from polyarch.diagnosis.oracle.aims import Call
 from polyarch.diagnosis.oracle.outages import counted
 from polyarch.diagnosis.oracle.usual.facts import place_of
@@ -81,7 +80,7 @@ class _Lag:
         yield Operate(self.replica.catch_up)
 
     def send(self, step: Shown) -> Steps[Difference | None]:
-        return self.known.difference((yield from Send(step, patience=self.known.patience(step))))
+        return self.known.difference((yield from Send(step)))
 
     def send_again(self, failed: Difference) -> Steps[Difference | None]:
         yield Restore(failed.outcome.before)

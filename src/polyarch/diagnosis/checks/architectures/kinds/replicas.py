@@ -18,22 +18,24 @@ from polyarch.diagnosis.checks.architectures.local_state import Suspect, explain
 from polyarch.diagnosis.checks.architectures.move import Move
 from polyarch.diagnosis.checks.architectures.plays import before, go_on, play, probe, rule_out_chance
 from polyarch.diagnosis.checks.architectures.unchanged import Difference, Unchanged, late_writes
-from polyarch.diagnosis.engine.steps import Report, Withhold
-from polyarch.diagnosis.findings.record import Finding
-from polyarch.diagnosis.lab.instances.steps import (
+from polyarch.diagnosis.copy.journey import Shown
+from polyarch.diagnosis.copy.scenario import (
     BOTH,
     FIRST,
     SECOND,
+    Fault,
     NoStart,
     Outcome,
+    Outcomes,
     Restart,
     Restore,
-    Run,
     Send,
     StartAnew,
+    Steps,
 )
-from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.steps import Steps
+from polyarch.diagnosis.engine.steps import Report, Withhold
+from polyarch.diagnosis.findings.record import Finding
+from polyarch.diagnosis.oracle.aims import RACE
 from polyarch.diagnosis.oracle.checkers.pages import order_difference, page_difference
 from polyarch.diagnosis.oracle.checkers.wording import told
 from polyarch.diagnosis.oracle.outages import counted
@@ -49,8 +51,8 @@ _STARTS = 4
 class _Shadowed(NamedTuple):
     """A run in which the second instance has got each read too, but no write."""
 
-    first: Run
-    second: Run
+    first: Outcomes
+    second: Outcomes
     banners: dict[Shown, Difference]
 
 
@@ -113,10 +115,10 @@ def _shadowed(known: Unchanged, steps: Sequence[Shown], last: Shown | None = Non
     runs = _Shadowed({}, {}, {})
     for step in steps:
         if step.is_read or step is last:
-            aside = runs.second[step] = yield from Send(step, SECOND, known.patience(step), is_aside=True)
+            aside = runs.second[step] = yield from Send(step, SECOND, is_aside=True)
             if aside.seen.changes or not step.is_read:
                 yield Restore(aside.before)
-        runs.first[step] = yield from Send(step, FIRST, known.patience(step))
+        runs.first[step] = yield from Send(step, FIRST)
         if step.is_read:
             usual, other = runs.first[step], runs.second[step]
             earlier = [runs.second[old].page for old in _earlier(runs, step)]
@@ -167,7 +169,7 @@ def _assets(known: Unchanged) -> Steps[None]:
     if not any(assets.assets_of(known.samples(step)[0]) for step in known.compared):
         return
     yield Restart(known.start, BOTH)
-    run = yield from go_on(known, known.steps)
+    run = yield from go_on(known.steps)
     if missing := (yield from assets.missing_asset(run.values(), FIRST, SECOND)):
         page = missing.page.step
         found = finding(
@@ -185,7 +187,7 @@ def _live_pages(known: Unchanged) -> Steps[None]:
     if not any(step.is_stream for step in known.compared):
         return
     yield Restart(known.start, BOTH)
-    if missed := (yield from live_pages.missed_message(known.steps, known.patience, FIRST, SECOND)):
+    if missed := (yield from live_pages.missed_message(known.steps, FIRST, SECOND)):
         stream, write = missed.stream.name, missed.write.name
         found = finding(
             (),
@@ -201,11 +203,11 @@ def _live_pages(known: Unchanged) -> Steps[None]:
 # -- work that both do ------------------------------------------------------------------------------------
 
 
-def _jobs(known: Unchanged, run: Run) -> Steps[set[Shown]]:
+def _jobs(known: Unchanged, run: Outcomes) -> Steps[set[Shown]]:
     """Hold the work after each answer until the other instance's timer has had its turn.  Any step that the
     mere presence of that instance has changed is tried too."""
     late = {step.name: step for step in reversed(known.compared) if known.late_writes(step)}.values()
-    slow: Run = {}
+    slow: Outcomes = {}
     if late:
         slow = yield from _with_slow_jobs(known, late, BOTH)
     outcomes = (outcome for step in known.compared for outcome in (run[step], slow.get(step)) if outcome)
@@ -231,13 +233,14 @@ def _jobs(known: Unchanged, run: Run) -> Steps[set[Shown]]:
     return set()
 
 
-def _with_slow_jobs(known: Unchanged, slow: Collection[Shown], instances: tuple[int, ...]) -> Steps[Run]:
+def _with_slow_jobs(known: Unchanged, slow: Collection[Shown], instances: tuple[int, ...]) -> Steps[Outcomes]:
     """Play the journey up to the last of these steps."""
-    last, run = max(slow, key=lambda step: step.at), Run()
+    last = max(slow, key=lambda step: step.at)
+    run: Outcomes = {}
     yield Restart(known.start, instances)
     for step in *before(known, last), last:
-        held = next(iter(known.late_writes(step)), None) if step in slow else None
-        run[step] = yield from Send(step, FIRST, known.patience(step), held=held, seconds=known.wait)
+        held = known.late_writes(step)[:1] if step in slow else []
+        run[step] = yield from Send(step, FIRST, tuple(Fault(call, RACE) for call in held))
     return run
 
 
@@ -290,12 +293,13 @@ def _timers(known: Unchanged) -> Steps[bool]:
 
 def _first_start(known: Unchanged) -> Steps[None]:
     """Both may find an empty database, and both fill it."""
-    if (alone := known.beginning) is None or not any(alone.rows.values()):
+    alone = known.beginning
+    if not any(alone.values()):
         return
-    tables, times = [*alone.rows], 0
+    tables, times = [*alone], 0
     for _ in range(_STARTS):
         both = yield from StartAnew(known.calls_at_start)
-        if larger := [table for table in tables if both.rows.get(table, 0) > alone.rows[table] > 0]:
+        if larger := [table for table in tables if both.get(table, 0) > alone[table] > 0]:
             tables, times = larger, times + 1
         if times != 1:
             break
@@ -303,7 +307,7 @@ def _first_start(known: Unchanged) -> Steps[None]:
         yield Withhold(f"{tables[0][1]} got more rows when two instances started at once, but only one time")
     if times < 2:
         return
-    clause = f"{tables[0][1]} gets {both.rows[tables[0]]} rows instead of {alone.rows[tables[0]]}"
+    clause = f"{tables[0][1]} gets {both[tables[0]]} rows instead of {alone[tables[0]]}"
     # Each instance may also register itself, in a table that no request reads.
     calls = [call for step in known.steps for call in step.calls if not may_write(call.name)]
     readers = [call.caller for table in tables for call in calls if Place(*table).is_named_by(call)]
@@ -328,7 +332,7 @@ def _races(known: Unchanged, affected: Collection[Shown]) -> Steps[str]:
     if not (writes := [step for step in known.compared if not step.is_read]):
         return "there is no write to race"
     yield Restart(known.start, BOTH)
-    run = yield from go_on(known, known.steps)
+    run = yield from go_on(known.steps)
     crossed = yield from race_across(run, [write for write in known.writes if write in writes], known.scope)
     for race in crossed.findings:
         evidence = f"{race.evidence} That needs two instances: within one, this overlap ends as it should."

@@ -8,12 +8,11 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from polyarch.diagnosis.copy.journey import Shown
+from polyarch.diagnosis.copy.scenario import ComparePages, Run, Scenario, Send, Steps
 from polyarch.diagnosis.engine.scope import Scope
+from polyarch.diagnosis.engine.sequels import nearby_pages, rest_of_the_journey
 from polyarch.diagnosis.findings.record import Finding, Severity
-from polyarch.diagnosis.lab.journeys.sequels import nearby_pages, rest_of_the_journey
-from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.runner.plans import Plan, Sent
-from polyarch.diagnosis.lab.steps import ComparePages, Observe, Steps
 from polyarch.diagnosis.oracle.call_records import without_ignoring
 from polyarch.diagnosis.oracle.checkers.differences import Item
 from polyarch.diagnosis.oracle.checkers.pages import PageDifference, consequence, page_differences
@@ -51,30 +50,32 @@ class Aftermath(NamedTuple):
         )
 
 
-def steps_after(scope: Scope, plan: Plan, wrong: Sequence[Item], *, may_be_harmless: bool) -> list[Shown]:
+def steps_after(
+    scope: Scope, scenario: Scenario, wrong: Sequence[Item], *, may_be_harmless: bool
+) -> list[Shown]:
     """The journey takes long.  A quick run goes on only if that decides the severity, or if there is a
     duplicate, over which code that expects one row may fail much later."""
     has_duplicate = any(item.kind.verb == "insert" and item.state in ("repeated", "left") for item in wrong)
     if may_be_harmless or scope.is_thorough:
-        return rest_of_the_journey(plan)
+        return rest_of_the_journey(scenario)
     if not has_duplicate:
-        return nearby_pages(plan.sent[0].request)
-    rest = rest_of_the_journey(plan)
+        return nearby_pages(scenario.first)
+    rest = rest_of_the_journey(scenario)
     spent = itertools.accumulate((len(step.seen.calls) for step in rest), initial=0)
     return [step for step, calls in zip(rest, spent) if calls < _CALLS]
 
 
 def aftermath(
     scope: Scope,
-    plan: Plan,
-    references: Sequence[Plan],
+    scenario: Scenario,
+    references: Sequence[Scenario],
     later: Sequence[Shown],
     seen: Observation,
     wrong: Sequence[Item],
     *,
     may_be_harmless: bool,
 ) -> Steps[Aftermath]:
-    """``seen``: the plan's observation, which has gone on with ``later``."""
+    """``seen``: the scenario's observation, which has gone on with ``later``."""
     steps = enumerate(zip(later, seen.pages), 1)
     compared = next((n for n, (step, page) in steps if page.status >= 500 > step.response.status), 0)
     if may_be_harmless or scope.is_thorough:
@@ -84,7 +85,7 @@ def aftermath(
         return Aftermath()
     differences = yield from ComparePages(references, later, seen)
     if differences and may_be_harmless:
-        differences = yield from _lasting(plan, references, later, seen, differences)
+        differences = yield from _lasting(scenario, references, later, seen, differences)
     if differences is None:
         return Aftermath()
     if not differences:
@@ -112,15 +113,15 @@ def _with_the_same_ids(later: Sequence[Shown], wrong: Sequence[Item]) -> int:
 
 
 def _lasting(
-    plan: Plan,
-    references: Sequence[Plan],
+    scenario: Scenario,
+    references: Sequence[Scenario],
     later: Sequence[Shown],
     seen: Observation,
     differences: Sequence[PageDifference],
 ) -> Steps[list[PageDifference] | None]:
     """Those that a repetition has too.  "A minute ago" must not turn a warning into an error."""
     last = next(at for at, page in enumerate(seen.pages) if page is differences[-1].page)
-    again = yield from Observe(plan, sequel=lambda _: later[: last + 1])
+    again = yield from Run(scenario.going_on(later[: last + 1]))
     repeated = yield from ComparePages(references, later[: last + 1], again)
     if repeated is None or len(again.changes) < len(seen.changes):  # the damage itself did not repeat
         return [*differences]
@@ -141,19 +142,19 @@ def _quoted(words: Sequence[str]) -> tuple[str, ...]:
     return tuple(dict.fromkeys(kept))[:_QUOTED]
 
 
-def message_after_a_redirect(plan: Plan) -> Steps[tuple[str, ...]]:
+def message_after_a_redirect(scenario: Scenario) -> Steps[tuple[str, ...]]:
     """The words with which the next page tells of a fault.  It has them neither after a success nor without
     the request, and it lacks some that it has after a success."""
-    request = plan.sent[0].request
+    request = scenario.first
     if not isinstance(request, Shown) or (page := request.redirected_to) is None:
         return ()
-    seen = yield from Observe(plan, sequel=lambda _: [page])
-    differences = yield from ComparePages([plan._replace(aims=())], [page], seen)
+    seen = yield from Run(scenario.going_on([page]))
+    differences = yield from ComparePages([scenario.undisturbed], [page], seen)
     if not differences or not differences[0].missing or len(differences[0].surplus) < _MESSAGE:
         return ()
-    untouched = yield from Observe(Plan((Sent(page),), start=request), sequel=lambda _: [page])
+    untouched = yield from Run(Scenario(request, (Send(page),), later=(page,)))
     news = {word for difference in page_differences([untouched], seen) or () for word in difference.surplus}
-    again = yield from Observe(plan, sequel=lambda _: [page])
+    again = yield from Run(scenario.going_on([page]))
     news &= {word for repeated in again.pages for word in repeated.words}
     words = [word for word in differences[0].surplus if word in news and not any(map(str.isdigit, word))]
     return _quoted(words) if len(words) >= _MESSAGE else ()

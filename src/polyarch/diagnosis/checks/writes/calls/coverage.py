@@ -8,10 +8,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from polyarch.diagnosis.checks.writes.calls.findings import clause
 from polyarch.diagnosis.checks.writes.calls.results import Result
 from polyarch.diagnosis.checks.writes.notes import Notes
+from polyarch.diagnosis.copy.journey import Journey, Request
 from polyarch.diagnosis.findings.request_names import is_listed
-from polyarch.diagnosis.lab.runner.learning import Request
-from polyarch.diagnosis.lab.runner.perform import VisitRunner
-from polyarch.diagnosis.lab.runner.visits import Visitor
 from polyarch.diagnosis.oracle.aims import RACE
 from polyarch.diagnosis.oracle.call_records import (
     PROMISED,
@@ -26,12 +24,13 @@ from polyarch.diagnosis.oracle.checkers.accounting import Write, account
 from polyarch.diagnosis.oracle.checkers.work import differences
 from polyarch.diagnosis.oracle.observation import Context, Observation
 from polyarch.diagnosis.oracle.outages import counted
+from polyarch.diagnosis.oracle.usual.costs import service_of
 from polyarch.runtimes.links.protocols.names import OPAQUE, may_write
 
 _WHY = {"late": "its work still waited in a queue", "missed": "the call could not be found again"}
 
 
-def coverage(runner: VisitRunner, notes: Notes) -> Calls:
+def coverage(journey: Journey, notes: Notes) -> Calls:
     """The record of the faults that this copy has made."""
     results = notes.of(Result)
     own = {*notes.requests, *(result.request for result in results)}
@@ -42,11 +41,8 @@ def coverage(runner: VisitRunner, notes: Notes) -> Calls:
         requests=tuple(of_request(one, [r for r in single if r.request is one]) for one in requests),
         hit=len({(one.request, one.aims[0].call) for one in single if one.outcome != "missed"}),
         judged=sum(one.judgement.unknown != {*PROMISED} for one in results),
-        limits=tuple(
-            dict.fromkeys((*runner.limits, *_notes(runner.visitor, single), *_indistinct(requests)))
-        ),
+        limits=tuple(dict.fromkeys((*_notes(journey, single), *_indistinct(requests)))),
         writes=writes,
-        experiments=runner.performed,
     )
     return found.with_gaps([*gaps, *_doubts([one for one in results if len(one.aims) == 1])])
 
@@ -82,7 +78,7 @@ def accounted(
 
 def _untraced(request: Request) -> Iterator[Gap]:
     """For rows of SQLite that have changed in no transaction that was seen."""
-    usual, obstacles = request.usual, request.route.visitor.sqlite.obstacles
+    usual, obstacles = request.usual, request.route.observer.sqlite.obstacles
     rows = (one.kind.place for one in usual.stored.patterns if one.kind.unit == "row")
     place = next((one for one in rows if not usual.has_calls_to(one)), None)
     if place and request.name not in usual.context.ignored:
@@ -152,11 +148,12 @@ def _doubts(results: Sequence[Result]) -> Iterator[Gap]:
         )  # fmt: skip
 
 
-def _notes(visitor: Visitor, results: Sequence[Result]) -> Iterator[str]:
+def _notes(journey: Journey, results: Sequence[Result]) -> Iterator[str]:
     if patient := list(dict.fromkeys(one.seen.note for one in results if one.seen.note)):
         yield f"Held replies were delivered in the end: {'; '.join(patient)}."
-    services = visitor.subject.services
-    for name in (name for name in visitor.ended if not services[name].restarts):
+    services = journey.observer.subject.services
+    ended = (service_of(ending.process) for ending in journey.observer.endings)
+    for name in (name for name in ended if not services[name].restarts):
         yield f"{name} exited after a failed call, and Polyarch started it again before comparing the data."
 
 

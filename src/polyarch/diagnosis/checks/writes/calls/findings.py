@@ -25,6 +25,7 @@ from polyarch.diagnosis.checks.writes.calls.stories import (
     race_story,
     race_title,
 )
+from polyarch.diagnosis.copy.journey import Request, Shown
 from polyarch.diagnosis.findings.damage import (
     BYPASSED,
     MIXED_UP,
@@ -35,8 +36,6 @@ from polyarch.diagnosis.findings.damage import (
 )
 from polyarch.diagnosis.findings.of_outages import NOT_TRIED, Repeat
 from polyarch.diagnosis.findings.record import RACE_ERROR, REPEATED_AMOUNT, Finding, Kind, Moment
-from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.runner.learning import Request
 from polyarch.diagnosis.oracle.aims import (
     AT_A_CALL,
     KILLED,

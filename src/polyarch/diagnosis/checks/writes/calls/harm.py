@@ -7,8 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.runner.learning import Request
+from polyarch.diagnosis.copy.journey import Request, Shown
 from polyarch.diagnosis.oracle.checkers.repeats import has_an_amount
 from polyarch.diagnosis.oracle.observation import Observation
 from polyarch.diagnosis.oracle.usual.effects import Comparison, Pattern

@@ -6,7 +6,7 @@ import functools
 import itertools
 from collections.abc import Sequence
 
-from polyarch.diagnosis.lab.journeys.shown import Shown
+from polyarch.diagnosis.copy.journey import Shown
 from polyarch.diagnosis.oracle.call_records import Calls
 from polyarch.diagnosis.oracle.checkers.sequences import edits_of, shows, stored_values
 from polyarch.diagnosis.oracle.usual.facts import Place, place_of

@@ -16,15 +16,12 @@ from polyarch.diagnosis.checks.writes.calls.findings import (
 from polyarch.diagnosis.checks.writes.calls.harm import is_mere_surplus
 from polyarch.diagnosis.checks.writes.calls.pairs import Pair
 from polyarch.diagnosis.checks.writes.notes import Notes
+from polyarch.diagnosis.copy.journey import Shown
+from polyarch.diagnosis.copy.scenario import CheckInvariants, Run, Sample, Scenario, Send, Steps
 from polyarch.diagnosis.engine.steps import Confirm, Doubt
 from polyarch.diagnosis.findings.damage import BYPASSED, has_same_rows, pieces_of
 from polyarch.diagnosis.findings.record import Finding
 from polyarch.diagnosis.findings.request_names import is_called
-from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.runner.learning import IDLE
-from polyarch.diagnosis.lab.runner.plans import Patience, Plan, Sent
-from polyarch.diagnosis.lab.runner.visits import QUIET
-from polyarch.diagnosis.lab.steps import CheckInvariants, Observe, Reference, Steps
 from polyarch.diagnosis.oracle.aims import RACE, Call
 from polyarch.diagnosis.oracle.call_records import Gap, Race
 from polyarch.diagnosis.oracle.checkers.races import (
@@ -40,8 +37,6 @@ from polyarch.diagnosis.oracle.usual.statements import transactions_of
 
 _SAMPLES = 2
 """Undisturbed runs of each order before a finding, since clocks and random values vary."""
-_PATIENT = 1.0
-"""Seconds for which a worker's result is awaited."""
 _HEAD_STARTS = (0.5, 0.2)
 """If a request cannot be held, the other begins later instead: by the length of the write, so that the two
 writes do not collide, and by these shares of the time before it, so that the reads still overlap."""
@@ -87,8 +82,8 @@ def undecided(notes: Notes, pair: Pair, why: str, ignore: Sequence[str] = ()) ->
 def serial_orders(pair: Pair, samples: int) -> Steps[list[Usual]]:
     """Both orders, or none if one of them cannot be run."""
     orders = []
-    for plan in pair.orders:
-        if (usual := (yield from Reference(plan, samples))) is None:
+    for scenario in pair.orders:
+        if (usual := (yield from Sample(scenario, samples))) is None:
             return []
         orders.append(usual)
     return orders
@@ -99,46 +94,46 @@ def alone(pair: Pair, seen: Observation, samples: int) -> Steps[list[Usual]]:
     accepted = [sent for sent, answer in zip(pair.sent, seen.answers) if answer.accepted]
     if not 0 < len(accepted) < len(pair.sent):
         return []
-    usual = yield from Reference(pair.plan(accepted), samples)
+    usual = yield from Sample(pair.scenario(accepted), samples)
     return [usual] if usual else []
 
 
 def overlap(notes: Notes, pair: Pair, points: Sequence[Call]) -> Steps[None]:
     """Try each point."""
-    are_readers = all(sent.request.usual.is_read for sent in pair.sent) and pair.second != Sent(pair.first)
+    are_readers = all(sent.request.usual.is_read for sent in pair.sent) and pair.second != Send(pair.first)
     samples = _SAMPLES if are_readers else 1
-    plans = [pair.plan(pair.sent, call) for call in points]
-    while plans:
-        plan = plans.pop(0)
+    scenarios = [pair.scenario(pair.sent, call) for call in points]
+    while scenarios:
+        scenario = scenarios.pop(0)
         if not (orders := (yield from serial_orders(pair, samples))):
             return  # the ledger has the reason
-        seen = yield from Observe(plan, _patience(plan, orders, 0.0))
+        seen = yield from Run(scenario)
         yield from _note(notes, pair, seen)
         if seen.caveat:
             yield Doubt(undecided(notes, pair, seen.caveat))
-        if seen.has_collided and not plan.head_start:
-            plans += _with_head_starts(plan)
+        if seen.has_collided and not scenario.faults[0].head_start:
+            scenarios += _with_head_starts(scenario)
         if seen.was_locked_out and notes.scope.quick:
-            plans = [other for other in plans if not _is_behind_the_same_lock(plan, other)]
-        yield from _judge(notes, pair, plan, orders, seen)
+            scenarios = [other for other in scenarios if not _is_behind_the_same_lock(scenario, other)]
+        yield from _judge(notes, pair, scenario, orders, seen)
         if seen.was_held_early and seen.is_valid and seen.is_double_click and not is_caught(notes, pair):
-            plans.append(plan._replace(meets_the_lock=True))
+            scenarios.append(scenario.with_race(scenario.faults[0].call, meets_the_lock=True))
 
 
-def _is_behind_the_same_lock(blocking: Plan, other: Plan) -> bool:
+def _is_behind_the_same_lock(blocking: Scenario, other: Scenario) -> bool:
     """A lock lasts until the commit, so a later point of its transaction gives the same overlap."""
-    transactions = transactions_of(blocking.sent[0].request.calls)
+    transactions = transactions_of(blocking.first.calls)
     held, order = blocking.aims[0].call, [*transactions]
     later = order[order.index(held) :] if held in transactions else []
     return other.aims[0].call in later and transactions[other.aims[0].call] == transactions[held]
 
 
-def _with_head_starts(plan: Plan) -> list[Plan]:
-    write = plan.sent[0].request.calls.get(plan.aims[0].call)
+def _with_head_starts(scenario: Scenario) -> list[Scenario]:
+    write = scenario.first.calls.get(scenario.aims[0].call)
     if write is None:
         return []
     length = write.end - write.begin
-    return [plan._replace(head_start=length + share * write.begin) for share in _HEAD_STARTS]
+    return [scenario.with_race(write.call, head_start=length + share * write.begin) for share in _HEAD_STARTS]
 
 
 def _note(notes: Notes, pair: Pair, seen: Observation) -> Steps[None]:
@@ -148,7 +143,9 @@ def _note(notes: Notes, pair: Pair, seen: Observation) -> Steps[None]:
         yield CheckInvariants(race_premise(pair, seen.aims[0].call, notes.scope.repeat))
 
 
-def _judge(notes: Notes, pair: Pair, plan: Plan, orders: Sequence[Usual], seen: Observation) -> Steps[None]:
+def _judge(
+    notes: Notes, pair: Pair, scenario: Scenario, orders: Sequence[Usual], seen: Observation
+) -> Steps[None]:
     found = judge_race(orders, (), seen)
     if not seen.is_valid:
         # In the state before an earlier request, it may rightly make other calls.
@@ -177,7 +174,7 @@ def _judge(notes: Notes, pair: Pair, plan: Plan, orders: Sequence[Usual], seen: 
         return
     if found.errors and is_caught(notes, pair) and _is_only_refused(orders, seen):
         return
-    yield from _confirm(notes, pair, plan, orders, (seen, found), samples_before)
+    yield from _confirm(notes, pair, scenario, orders, (seen, found), samples_before)
 
 
 def _had_a_race(notes: Notes, pair: Pair) -> bool:
@@ -194,18 +191,17 @@ def _is_only_refused(orders: Sequence[Usual], seen: Observation) -> bool:
     return seen.is_double_click or any(accepted_in(order.samples[0]) <= accepted_in(seen) for order in orders)
 
 
-def _works_when_retried(pair: Pair, plan: Plan) -> Steps[bool]:
+def _works_when_retried(pair: Pair, scenario: Scenario, seen: Observation) -> Steps[bool]:
     """Whether a person has only got in their own way, and succeeds at the second attempt."""
     steps = [sent.request for sent in pair.sent if isinstance(sent.request, Shown)]
     is_known = all({"cookie", "authorization"} & {*step.headers} for step in steps)
     if len(steps) != 2 or steps[0].person != steps[1].person or not is_known:
         return False
-
-    def failed(seen: Observation) -> list[Shown]:
-        return [step for step, answer in zip(steps, seen.answers) if answer.status.startswith("5")]
-
-    seen = yield from Observe(plan, sequel=failed)
-    is_half_done = seen.is_valid and accepted_in(seen).total() == 1
+    failed = [step for step, answer in zip(steps, seen.answers) if answer.status.startswith("5")]
+    statuses = [answer.status for answer in seen.answers]
+    seen = yield from Run(scenario.going_on(failed))
+    is_the_same = seen.is_valid and [answer.status for answer in seen.answers] == statuses
+    is_half_done = is_the_same and accepted_in(seen).total() == 1
     return is_half_done and [page.is_accepted for page in seen.pages] == [True]
 
 
@@ -228,14 +224,14 @@ def _doubt(pair: Pair, found: Overlap) -> str:
 def _confirm(
     notes: Notes,
     pair: Pair,
-    plan: Plan,
+    scenario: Scenario,
     orders: Sequence[Usual],
     suspicion: tuple[Observation, Overlap],
     samples_before: int,
 ) -> Steps[None]:
     records, scope, first = [], notes.scope, suspicion[1]
     is_mild = _may_be_harmless(pair, orders, *suspicion)
-    later = steps_after(scope, plan, first.wrong, may_be_harmless=is_mild)
+    later = steps_after(scope, scenario, first.wrong, may_be_harmless=is_mild)
 
     def judge(seen: Observation) -> Steps[Finding | None]:
         yield from _note(notes, pair, seen)
@@ -254,27 +250,17 @@ def _confirm(
         records.append(race_record(pair, seen, again))
         is_still_mild = is_mild and _may_be_harmless(pair, orders, seen, again)
         after = yield from aftermath(
-            scope, plan, pair.orders, later, seen, again.wrong, may_be_harmless=is_still_mild
+            scope, scenario, pair.orders, later, seen, again.wrong, may_be_harmless=is_still_mild
         )
         has_recovered = not (seen.recovery.ended or seen.recovery.cure)
         if again.errors and has_recovered and not after.sentence:  # the data is that of a serial order
-            is_harmless = _is_only_refused(orders, seen) or (yield from _works_when_retried(pair, plan))
+            is_harmless = _is_only_refused(orders, seen) or (
+                yield from _works_when_retried(pair, scenario, seen)
+            )
             after = after._replace(severity="warning" if is_harmless else "error")
         finding = race_finding(pair, seen, again, scope.repeat)
-        return after.applied(about_the_lock(finding) if plan.meets_the_lock else finding)
+        return after.applied(about_the_lock(finding) if scenario.faults[0].meets_the_lock else finding)
 
     gaps = undecided(notes, pair, "a wrong result did not repeat", [item.ignore for item in first.wrong])
-    patience = _patience(plan, orders, QUIET if notes.is_prompt else _PATIENT)
-    if finding := (yield from Confirm(plan, judge, gaps, patience, later=later)):
+    if finding := (yield from Confirm(scenario, judge, gaps, later=later)):
         notes.add(Caught(pair, finding, records[0]))
-
-
-def _patience(plan: Plan, orders: Sequence[Usual], seconds: float) -> Patience:
-    def patience(seen: Observation) -> float:
-        if plan.awaits_a_worker(seen):
-            return IDLE + seconds
-        if judge_race(orders, (), seen).outcome not in ("race", "unclear"):
-            return 0.0
-        return seconds + _PATIENT if any(sent.request.usual.later for sent in plan.sent) else seconds
-
-    return patience

@@ -9,10 +9,10 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+from polyarch.diagnosis.copy.journey import Request
+from polyarch.diagnosis.copy.scenario import FIRST, Scenario, Send
 from polyarch.diagnosis.findings.request_names import route_of
-from polyarch.diagnosis.lab.runner.learning import Request
-from polyarch.diagnosis.lab.runner.plans import Plan, Sent
-from polyarch.diagnosis.oracle.aims import RACE, SQLITE, Aim, Call
+from polyarch.diagnosis.oracle.aims import SQLITE, Call
 from polyarch.diagnosis.oracle.checkers.differences import is_a_token
 from polyarch.diagnosis.oracle.usual.facts import TIME, Place, place_of
 from polyarch.diagnosis.oracle.usual.requests import Usual
@@ -39,32 +39,34 @@ class Pair(NamedTuple):
     """A request that is held, and what runs meanwhile."""
 
     first: Request
-    second: Sent | None
+    second: Send | None
     """None: only the workers."""
     repeats: int = 0
     """How often the first is sent beforehand, so that only one more succeeds."""
     holds_worker: bool = False
     """Whether the worker that gets its job is held instead."""
+    other_instance: int = FIRST
+    """The instance for whichever is sent second."""
 
     @property
-    def sent(self) -> tuple[Sent, ...]:
+    def sent(self) -> tuple[Send, ...]:
         """Both, in order."""
-        return (Sent(self.first), self.second) if self.second else (Sent(self.first),)
+        return (Send(self.first), self.second) if self.second else (Send(self.first),)
 
-    def plan(self, sent: Sequence[Sent], held: Call | None = None) -> Plan:
-        """A plan for some of them.  All such plans begin in the same state."""
-        aims = (Aim(held, RACE),) if held else ()
+    def scenario(self, sent: Sequence[Send], held: Call | None = None) -> Scenario:
+        """A scenario for some of them.  All such scenarios begin in the same state."""
         earlier, later = self.in_order
-        before = *map(Sent, _preparing(earlier, later)), *(Sent(self.first),) * self.repeats
-        cached = (Sent(request) for request in (earlier, later) if _fills_a_cache(request))
-        return Plan(tuple(sent), aims, before, tuple(cached), earlier)
+        before = *_preparing(earlier, later), *(self.first,) * self.repeats
+        cached = tuple(request for request in (earlier, later) if _fills_a_cache(request))
+        scenario = Scenario(earlier, tuple(sent), before, cached).across(self.other_instance)
+        return scenario.with_race(held) if held else scenario
 
     @property
-    def orders(self) -> list[Plan]:
-        """The plans that send them one after the other."""
+    def orders(self) -> list[Scenario]:
+        """The scenarios that send them one after the other."""
         if len({*self.sent}) == 1:
-            return [self.plan(self.sent)]
-        return [self.plan(self.sent), self.plan(self.sent[::-1])]
+            return [self.scenario(self.sent)]
+        return [self.scenario(self.sent), self.scenario(self.sent[::-1])]
 
     @property
     def in_order(self) -> tuple[Request, Request]:
@@ -86,18 +88,18 @@ class Pair(NamedTuple):
         )
 
 
-def twice(request: Request) -> Plan:
+def twice(request: Request) -> Scenario:
     """The serial order of a double click."""
-    return Pair(request, Sent(request)).orders[0]
+    return Pair(request, Send(request)).orders[0]
 
 
 def pairs_of(request: Request) -> Iterator[Pair]:
     """A double click, the workers, and the requests that touch the same rows or keys."""
-    yield Pair(request, Sent(request))
+    yield Pair(request, Send(request))
     if request.usual.workers:
         yield Pair(request, None)
         yield from _with_a_worker(request)
-    yield from (Pair(request, Sent(other)) for other in _rivals(request))
+    yield from (Pair(request, Send(other)) for other in _rivals(request))
 
 
 def pairs_of_readers(requests: Sequence[Request]) -> Iterator[Pair]:
@@ -108,14 +110,14 @@ def pairs_of_readers(requests: Sequence[Request]) -> Iterator[Pair]:
         names = [call.name for call in read.calls]
         alike = (one for one in _near(read) if one in readers and [call.name for call in one.calls] == names)
         if other := next((one for one in alike if one.person != read.person), None):
-            yield Pair(read, Sent(other))
+            yield Pair(read, Send(other))
         if _fills_a_cache(read):
-            yield from (Pair(read, Sent(other)) for other in _rivals(read)[:2])
+            yield from (Pair(read, Send(other)) for other in _rivals(read)[:2])
 
 
 def _with_a_worker(request: Request) -> Iterator[Pair]:
     """A worker meets its replicas, its next run, other timers, and the writers of what it has read."""
-    usual, processes = request.usual, [*request.route.visitor.services.values()]
+    usual, processes = request.usual, [*request.route.observer.services.values()]
     own = [call for call in usual.calls if call.caller in usual.workers]
     known = {(call.caller, call.callee, call.name) for call in own}
     timers = [Call("", *call) for call in usual.context.idle if call not in known]
@@ -125,7 +127,7 @@ def _with_a_worker(request: Request) -> Iterator[Pair]:
     # The call that brings its job may be an UPDATE … RETURNING.
     read = _tables([call for call in own if call in _reads(request) or not usual.calls[call].asked])
     for other in _near(request):
-        pair = Pair(request, Sent(other), holds_worker=True)
+        pair = Pair(request, Send(other), holds_worker=True)
         if _tables(other.usual.writes) & read and not _needs_a_value(*pair.in_order[::-1]):
             yield pair
 
@@ -179,7 +181,7 @@ def _rivals(request: Request) -> list[Request]:
         is_refused = other.forerunner is request or not other.samples[0].answers[0].accepted
         if other.person == request.person and (other.name, other.text) == (request.name, request.text):
             continue  # that is the double click
-        if _changes_what_came_between(*Pair(request, Sent(other)).in_order):
+        if _changes_what_came_between(*Pair(request, Send(other)).in_order):
             continue
         kind = other.name, is_refused, other.person == request.person
         if is_refused and other.at > request.at:
@@ -306,7 +308,7 @@ def points_of(pair: Pair, *, quick: bool) -> list[Call]:
             likely.append(call)
         read -= _tables([call])
         is_sent = is_sent or call.callee in usual.brokers
-    if not likely and pair.second == Sent(pair.first):  # it may have read something from its memory
+    if not likely and pair.second == Send(pair.first):  # it may have read something from its memory
         likely = [call for call in calls if call in usual.writes][-1:]
     if pair.second and pair.second.request is not pair.first:  # they may take their locks in two orders
         theirs = _tables(pair.second.request.usual.writes)

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.runner.learning import Request
+from polyarch.diagnosis.copy.journey import Request, Shown
 from polyarch.diagnosis.oracle.checkers.differences import Item
 
 

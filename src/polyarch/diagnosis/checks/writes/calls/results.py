@@ -6,7 +6,7 @@ import dataclasses
 from collections.abc import Collection
 
 from polyarch.diagnosis.checks.writes.calls.aftermath import Aftermath
-from polyarch.diagnosis.lab.runner.learning import Request
+from polyarch.diagnosis.copy.journey import Request
 from polyarch.diagnosis.oracle.aims import Aim, Call
 from polyarch.diagnosis.oracle.call_records import PROMISED, WRONG, Outcome
 from polyarch.diagnosis.oracle.checkers.work import Judgement, judge

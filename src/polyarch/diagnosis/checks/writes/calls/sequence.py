@@ -6,9 +6,8 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
+from polyarch.diagnosis.copy.journey import Request, Shown
 from polyarch.diagnosis.findings.record import Hop
-from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.runner.learning import Request
 from polyarch.diagnosis.oracle.aims import RACE
 from polyarch.diagnosis.oracle.observation import Observation, Timed
 from polyarch.diagnosis.oracle.usual.requests import Usual

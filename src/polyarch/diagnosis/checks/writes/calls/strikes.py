@@ -1,4 +1,4 @@
-"""The steps of one fault at a call: strike, wait as long as work may still come, and confirm."""
+"""The steps of one fault at a call: strike, confirm, and see what the users see."""
 
 from __future__ import annotations
 
@@ -14,29 +14,19 @@ from polyarch.diagnosis.checks.writes.calls.findings import finding_of, premise
 from polyarch.diagnosis.checks.writes.calls.harm import is_mere_surplus
 from polyarch.diagnosis.checks.writes.calls.results import Result
 from polyarch.diagnosis.checks.writes.notes import Notes
+from polyarch.diagnosis.copy.journey import Request, Shown
+from polyarch.diagnosis.copy.scenario import CheckInvariants, Run, Scenario, Steps
+from polyarch.diagnosis.engine.sequels import rest_of_the_journey
 from polyarch.diagnosis.engine.steps import Confirm
 from polyarch.diagnosis.findings.record import Finding
-from polyarch.diagnosis.lab.journeys.sequels import rest_of_the_journey
-from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.runner.lasting_faults import REFUSING
-from polyarch.diagnosis.lab.runner.learning import Request
-from polyarch.diagnosis.lab.runner.plans import Patience, Plan, plan_of
-from polyarch.diagnosis.lab.runner.recovery import link_of, recovery_seconds
-from polyarch.diagnosis.lab.steps import CheckInvariants, LearnMore, Observe, Steps, WaitedInVain
-from polyarch.diagnosis.oracle.aims import LATE, REFUSED, Aim
+from polyarch.diagnosis.oracle.aims import LATE, Aim
 from polyarch.diagnosis.oracle.call_records import PROMISED, WRONG
 from polyarch.diagnosis.oracle.checkers.repeats import is_repaired_by_a_retry
 from polyarch.diagnosis.oracle.observation import Observation
 from polyarch.diagnosis.oracle.usual.facts import Kind
-from polyarch.runtimes.links.protocols.names import DELIVERY, OPAQUE
 
 _ATTEMPTS = 4
 """Visits in which a fault must strike.  A new connection of a pool may speak differently at first."""
-_BRIEF, _PATIENT, _REDELIVERY = 1.0, 6.0, 35.0
-"""Seconds for which missing work is awaited: at first; when a new finding is repeated; and if a broker whose
-queues cannot be read may still hold it."""
-_AT_ONCE = 0.1
-"""The same, where no work has ever come late."""
 _SHORT = ("lost", "partial")
 """The outcomes that later work could still change."""
 
@@ -50,7 +40,7 @@ def strike(
     """``retry``: if the user tries again, what any repetition does anew."""
     result = yield from _Strike(notes, request, aims, retry).steps()
     if result.has_surplus_mail and request.works:
-        again = yield from Observe(plan_of(request, aims, len(result.seen.answers)))
+        again = yield from Run(Scenario.of(request, aims, len(result.seen.answers)))
         result.mails_again = again.is_valid and Result(request, again).has_surplus_mail
     notes.add(result)
     return result
@@ -61,21 +51,19 @@ class _Strike:
         self, notes: Notes, request: Request, aims: Sequence[Aim], retry: Collection[Kind] | None
     ) -> None:
         self.notes, self.request, self.anew = notes, request, retry or ()
-        self.plan = plan_of(request, aims, 1 if retry is None else 2)
+        self.scenario = Scenario.of(request, aims, 1 if retry is None else 2)
         self.earlier = [result for result in notes.of(Result) if result.request is request]
         self.latest = Result(
-            request, Observation(aims=self.plan.aims, hit=False, gap="its visit no longer works")
+            request, Observation(aims=self.scenario.aims, hit=False, gap="its visit no longer works")
         )
         for result in self.earlier:
-            if retry is not None and notes.is_prompt and result.retried and result.aims == self.plan.aims:
+            if retry is not None and result.retried and result.aims == self.scenario.aims:
                 self.latest = Result(request, result.retried, anew=self.anew)
 
     def steps(self) -> Steps[Result]:
         request = self.request
-        yield from self._until_hit(self._patience(_AT_ONCE if self.notes.is_prompt else _BRIEF))
+        yield from self._until_hit(is_confirmation=False)
         first = self.latest
-        if first.first_sight.wrong and request.works:
-            yield LearnMore(request, first.seen)
         if first.first_sight.outcome in WRONG:
             if not request.works or self._is_known(first):
                 first.repeated = first.first_sight.outcome
@@ -84,32 +72,27 @@ class _Strike:
         yield from self._conclude()
         return self.latest
 
-    def _until_hit(self, patience: Patience) -> Steps[None]:
-        for _ in range(1 if self.plan.aims[1:] else _ATTEMPTS):
+    def _until_hit(self, *, is_confirmation: bool) -> Steps[None]:
+        for _ in range(1 if self.scenario.aims[1:] else _ATTEMPTS):
             if self.request.works and self.latest.first_sight.outcome == "missed":
-                seen = yield from Observe(self.plan, patience)
+                seen = yield from Run(self.scenario, is_confirmation)
                 self.latest = Result(self.request, seen, anew=self.anew)
-        if self.latest.first_sight.outcome == "late":
-            yield WaitedInVain(link_of(self.latest.seen))
 
     def _confirm(self, first: Result) -> Steps[bool]:
-        request, outcome, seconds = self.request, first.first_sight.outcome, self._seconds_to_wait(first)
-        patience, later = self._patience(seconds), self._steps_after(first)
+        request, outcome, later = self.request, first.first_sight.outcome, self._steps_after(first)
 
         def judge(seen: Observation) -> Steps[Finding | None]:
             self.latest = Result(request, seen, anew=self.anew)
-            yield from self._until_hit(patience)
+            yield from self._until_hit(is_confirmation=True)
             if self.latest.first_sight.outcome != outcome:
                 return None
             self.latest.repeated = outcome
-            if outcome in _SHORT and seconds >= _PATIENT and self.notes.is_prompt:
-                yield WaitedInVain((request, link_of(seen)))
             yield from self._conclude(later)
             return finding_of(self.latest, self.notes.scope.repeat) if self.latest.outcome in WRONG else None
 
         for _ in range(2):
             # The result keeps its own doubt, which ``coverage`` reports.
-            if (yield from Confirm(self.plan, judge, (), patience, later=later)):
+            if (yield from Confirm(self.scenario, judge, (), later=later)):
                 return True
             if outcome in _SHORT and self.latest.first_sight.outcome == "twice":
                 outcome = "twice"  # given time, something takes the work up again
@@ -124,9 +107,9 @@ class _Strike:
         if result.outcome not in PROMISED or self.notes.scope.searches:
             return
         if result.outcome == "lost" and not result.is_retry:
-            result.message = yield from message_after_a_redirect(self.plan)
+            result.message = yield from message_after_a_redirect(self.scenario)
         if later and not result.message:
-            result.aftermath = yield from self._aftermath(self.plan, later, result)
+            result.aftermath = yield from self._aftermath(self.scenario, later, result)
         is_shown_an_error = result.message or (result.outcome == "partial" and not result.confirmed)
         if is_shown_an_error and not result.is_retry and not self._is_beyond_repair(result):
             yield from self._try_again(result)
@@ -135,79 +118,45 @@ class _Strike:
 
     def _try_again(self, result: Result) -> Steps[None]:
         request = self.request
-        plan = plan_of(request, self.plan.aims, 2)
-
-        def sequel(seen: Observation) -> list[Shown]:
-            is_open = not is_repaired_by_a_retry(request.usual, seen)
-            return (
-                rest_of_the_journey(plan) if is_open and self._may_be_harmless(Result(request, seen)) else []
-            )
-
-        seen = result.retried = yield from Observe(plan, sequel=sequel)
+        scenario = Scenario.of(request, self.scenario.aims, 2)
+        seen = result.retried = yield from Run(scenario)
         is_complete = is_repaired_by_a_retry(request.usual, seen)
         result.is_repaired = is_complete and result.outcome == "partial"
         if result.seen.failing or (result.aftermath and result.aftermath.sentence):
             return
         if is_complete:  # the data is as usual, and so the pages are
             result.aftermath = Aftermath("warning")
-        elif seen.pages:
-            result.aftermath = yield from self._aftermath(plan, sequel(seen), Result(request, seen))
+        elif self._may_be_harmless(Result(request, seen)) and (later := rest_of_the_journey(scenario)):
+            seen = yield from Run(scenario.going_on(later))
+            result.aftermath = yield from self._aftermath(scenario, later, Result(request, seen))
         elif seen.is_valid and seen.answers[-1].status.startswith("5") and not self.request.usual.later:
             result.aftermath = yield from self._if_it_keeps_failing(seen.answers[-1].status)
 
     def _if_it_keeps_failing(self, status: str) -> Steps[Aftermath]:
         """The first retry may only have met the connection that the fault broke."""
-        seen = yield from Observe(plan_of(self.request, self.plan.aims, 3))
+        seen = yield from Run(Scenario.of(self.request, self.scenario.aims, 3))
         if seen.is_valid and seen.answers[-1].status == status:
             return Aftermath("error", f"Afterwards {self.request.name} answers {status}.")
         return Aftermath()
 
     def _may_be_harmless(self, result: Result) -> bool:
-        if self.plan.aims[0].way == LATE:
+        if self.scenario.aims[0].way == LATE:
             return False  # its caller has called this work off, so it is no mere history
         wrong = [item.kind for item in result.first_sight.wrong if not item.doubtful]
         return result.confirmed and is_mere_surplus([self.request], self.request.usual, result.seen, wrong)
 
     def _steps_after(self, result: Result) -> list[Shown]:
         wrong = result.first_sight.wrong if result.confirmed else ()
-        return steps_after(self.notes.scope, self.plan, wrong, may_be_harmless=self._may_be_harmless(result))
+        return steps_after(
+            self.notes.scope, self.scenario, wrong, may_be_harmless=self._may_be_harmless(result)
+        )
 
-    def _aftermath(self, plan: Plan, later: Sequence[Shown], result: Result) -> Steps[Aftermath]:
-        is_mild = self._may_be_harmless(result) and later == rest_of_the_journey(plan)
-        usual, wrong = [plan_of(self.request)], result.first_sight.wrong
-        return aftermath(self.notes.scope, plan, usual, later, result.seen, wrong, may_be_harmless=is_mild)
-
-    # -- waiting ------------------------------------------------------------------------------------------
-
-    def _patience(self, seconds: float) -> Patience:
-        request = self.request
-
-        def patience(seen: Observation) -> float:
-            outcome = Result(request, seen, anew=self.anew).first_sight.outcome
-            if outcome == "late":
-                return recovery_seconds(self.notes.in_vain, link_of(seen))
-            if outcome in _SHORT or (outcome == "unclear" and request.usual.later):
-                return seconds if self.notes.is_prompt else request.usual.gap + seconds
-            return 0.0
-
-        return patience
-
-    def _seconds_to_wait(self, first: Result) -> float:
-        """For the missing work, when a wrong outcome is repeated."""
-        usual, found = self.request.usual, first.first_sight
-        alike = [result.judgement for result in self.earlier if result.outcome == found.outcome]
-        is_known = any(judgement.wrong == found.wrong for judgement in alike)
-        is_refused = first.aims[0].way == REFUSED and not usual.is_awaited(first.aims[0].call)
-        if is_refused and not is_known and sum(timed.struck for timed in first.seen.calls) > 1:
-            return 2 * REFUSING  # its backoff may have doubled since the last attempt
-        if self.notes.is_prompt and (is_known or not first.confirmed):
-            return _AT_ONCE if alike else _BRIEF
-        can_catch_up = usual.later or usual.context.idle
-        was_in_vain = (self.request, link_of(first.seen)) in self.notes.in_vain
-        if is_known or (alike and not can_catch_up) or was_in_vain:
-            return _BRIEF
-        unreadable = (call for call in usual.calls if call.callee not in usual.context.feeds)
-        return _REDELIVERY if any(call.name in (DELIVERY, *OPAQUE) for call in unreadable) else _PATIENT
+    def _aftermath(self, scenario: Scenario, later: Sequence[Shown], result: Result) -> Steps[Aftermath]:
+        is_mild = self._may_be_harmless(result) and later == rest_of_the_journey(scenario)
+        usual, wrong = [Scenario.of(self.request)], result.first_sight.wrong
+        return aftermath(
+            self.notes.scope, scenario, usual, later, result.seen, wrong, may_be_harmless=is_mild
+        )
 
     # -- what earlier results stand for ---------------------------------------------------------------------
 

@@ -14,13 +14,11 @@ from polyarch.diagnosis.checks.writes.calls.results import Result
 from polyarch.diagnosis.checks.writes.calls.strikes import strike
 from polyarch.diagnosis.checks.writes.kind import BETWEEN, EXTRAS, OWN, ExperimentKind, Inquiry
 from polyarch.diagnosis.checks.writes.notes import Notes
+from polyarch.diagnosis.copy.journey import Request
+from polyarch.diagnosis.copy.scenario import Steps
 from polyarch.diagnosis.engine.experiment import Conclusion, Finished, NotApplicable
-from polyarch.diagnosis.engine.ledger import not_fully_tested
-from polyarch.diagnosis.engine.steps import Doubt
 from polyarch.diagnosis.findings.damage import merged_by
 from polyarch.diagnosis.findings.record import Finding
-from polyarch.diagnosis.lab.runner.learning import Request
-from polyarch.diagnosis.lab.steps import Steps, Suspects
 from polyarch.diagnosis.oracle.aims import (
     AT_CALLS,
     BETWEEN_SERVICES,
@@ -63,7 +61,6 @@ def inquiries(notes: Notes, write: Request) -> Iterator[Inquiry]:
             is_first=lane == OWN and OWN not in lanes[:number],
             is_extra=lane == EXTRAS,
         )
-    yield Inquiry(write, partial(_find_what_has_wedged, notes, write), sums_up=True)
     if notes.scope.searches:
         yield Inquiry(write, partial(_combine, notes, write), sums_up=True, is_extra=True)
 
@@ -153,15 +150,6 @@ def _combine(notes: Notes, request: Request) -> Steps[Conclusion]:
     own = [result for result in notes.of(Result) if result.request is request]
     for pair in pairs_of_faults(own, notes.scope.ways_at_calls):
         yield from strike(notes, request, pair)
-    return NotApplicable()
-
-
-def _find_what_has_wedged(notes: Notes, request: Request) -> Steps[Conclusion]:
-    """Faults share a control while the system recovers.  Once it does not, each is repeated with its own."""
-    for plan in (yield from Suspects(request)):
-        if (yield from strike(notes, request, plan.aims)).outcome == "stuck":
-            yield Doubt([not_fully_tested(request.name, PROMISED, "it stops working after a failed call")])
-            break
     return NotApplicable()
 
 

@@ -8,24 +8,20 @@ from functools import partial
 
 from polyarch.diagnosis.checks.writes.kind import ExperimentKind, Inquiry
 from polyarch.diagnosis.checks.writes.notes import Notes
+from polyarch.diagnosis.copy.journey import Rung, Shown
+from polyarch.diagnosis.copy.scenario import Fault, Run, Scenario, Send, Steps
 from polyarch.diagnosis.engine.experiment import Conclusion, Finished
 from polyarch.diagnosis.engine.steps import Confirm
 from polyarch.diagnosis.findings.of_outages import NOT_TRIED
 from polyarch.diagnosis.findings.record import Finding, Moment
-from polyarch.diagnosis.lab.journeys.shown import Reset, Shown
-from polyarch.diagnosis.lab.runner.plans import Plan, Sent
-from polyarch.diagnosis.lab.steps import Observe, Steps
-from polyarch.diagnosis.oracle.aims import RACE, SQLITE, Aim, Call
+from polyarch.diagnosis.oracle.aims import RACE, SQLITE, Call
 from polyarch.diagnosis.oracle.observation import Observation
-
-_HOLD = 2.0
-"""Seconds for which the page must go without an answer.  A busy machine does not delay it that long."""
 
 
 def about_pages(notes: Notes) -> Iterator[Inquiry]:
     """One for each program that answers some page by itself."""
     steps = [step for step in (*notes.writes, *notes.readers) if isinstance(step, Shown)]
-    steps = [step for step in steps if step.works and step.reset == Reset.REWIND]
+    steps = [step for step in steps if step.works and step.rung == Rung.REWIND]
     pages = {_answerer_of(step): step for step in reversed(steps) if step.is_a_page}
     for service, page in pages.items():
         for step in steps if service else ():
@@ -51,21 +47,19 @@ def _can_be_held(step: Shown, call: Call) -> bool:
 
 
 def _hold(notes: Notes, step: Shown, call: Call, page: Shown) -> Steps[Conclusion]:
-    plan = Plan((Sent(step), Sent(page)), (Aim(call, RACE),))
+    scenario = Scenario(step, (Send(step, faults=(Fault(call, RACE, meanwhile=Send(page)),)),))
 
     def judge(seen: Observation) -> Steps[Finding | None]:
         yield from ()
-        return _finding(notes, call, page) if _has_waited(seen, _HOLD) else None
+        return _finding(notes, call, page) if _has_waited(seen) else None
 
-    if _has_waited((yield from Observe(plan)), 0.0):
-        yield Confirm(plan._replace(hold=_HOLD), judge, otherwise=(), later=())
+    if _has_waited((yield from Run(scenario))):
+        yield Confirm(scenario, judge, otherwise=(), later=())
     return Finished()
 
 
-def _has_waited(seen: Observation, seconds: float) -> bool:
-    if not seen.is_valid or not seen.was_held_up:
-        return False
-    return all(answer.accepted for answer in seen.answers) and seen.answers[1].seconds >= seconds
+def _has_waited(seen: Observation) -> bool:
+    return seen.is_valid and seen.was_held_up and all(answer.accepted for answer in seen.answers)
 
 
 def _finding(notes: Notes, call: Call, page: Shown) -> Finding:

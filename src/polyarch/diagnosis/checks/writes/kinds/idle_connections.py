@@ -7,12 +7,12 @@ from functools import partial
 
 from polyarch.diagnosis.checks.writes.kind import ExperimentKind, Inquiry
 from polyarch.diagnosis.checks.writes.notes import Notes
+from polyarch.diagnosis.copy.journey import Rung, Shown
+from polyarch.diagnosis.copy.scenario import CloseIdle, Restart, Restore, Send, Steps
 from polyarch.diagnosis.engine.experiment import Conclusion, Finished
 from polyarch.diagnosis.engine.steps import Report
 from polyarch.diagnosis.findings.of_outages import NOT_TRIED
 from polyarch.diagnosis.findings.record import Finding
-from polyarch.diagnosis.lab.journeys.shown import Reset, Shown
-from polyarch.diagnosis.lab.steps import SendAfterClosing, Steps
 from polyarch.diagnosis.oracle.aims import LOST_REPLY, Call
 
 CAUSE = "closed-connection"
@@ -24,7 +24,7 @@ def about_pages(notes: Notes) -> Iterator[Inquiry]:
     """One for each program and store.  A page may keep a connection of its own, so several are asked."""
     users: dict[tuple[str, str], dict[str, tuple[Shown, Call]]] = {}
     for step in *notes.writes[:1], *notes.readers, *notes.writes[1:]:
-        if not (isinstance(step, Shown) and step.works and step.reset == Reset.REWIND):
+        if not (isinstance(step, Shown) and step.works and step.rung == Rung.REWIND):
             continue
         context = step.usual.context
         for call in filter(step.usual.is_awaited, step.calls):
@@ -39,13 +39,29 @@ def about_pages(notes: Notes) -> Iterator[Inquiry]:
 def _close(notes: Notes, asked: Sequence[tuple[Shown, Call]]) -> Steps[Conclusion]:
     for step, call in asked:
         for _ in range(2):
-            status = yield from SendAfterClosing(step, call)
+            status = yield from _after_closing(step, call)
             if status is None or 0 < status < 500:
                 break
         else:
             yield Report(_finding(notes, call, f"answers {status}" if status else "gets no answer"))
             break
     return Finished()
+
+
+def _after_closing(step: Shown, call: Call) -> Steps[int | None]:
+    """The status with which a step fails, or None.  Its first try opens the connection."""
+    if (yield from _failure(step)) is not None or not (closed := (yield from CloseIdle(call))):
+        return None
+    status = yield from _failure(step)
+    if status is not None and (closed > 1 or (yield from _failure(step)) is not None):
+        yield Restart(step.before, keeps_files=True)  # further dead connections would spoil later experiments
+    return status
+
+
+def _failure(step: Shown) -> Steps[int | None]:
+    yield Restore(step.before)
+    outcome = yield from Send(step)
+    return None if outcome.page.is_accepted else outcome.response.status
 
 
 def _finding(notes: Notes, call: Call, failure: str) -> Finding:

@@ -17,15 +17,13 @@ from polyarch.diagnosis.checks.writes.calls.rows import changed_rows
 from polyarch.diagnosis.checks.writes.calls.sequence import sequence_of
 from polyarch.diagnosis.checks.writes.kind import ExperimentKind, Inquiry
 from polyarch.diagnosis.checks.writes.notes import Notes
+from polyarch.diagnosis.copy.journey import Request, Shown
+from polyarch.diagnosis.copy.scenario import Run, Sample, Scenario, Send, Steps
 from polyarch.diagnosis.engine.experiment import Conclusion, Finished, NotApplicable
 from polyarch.diagnosis.engine.steps import Confirm, Doubt
 from polyarch.diagnosis.findings.of_outages import NOT_TRIED
 from polyarch.diagnosis.findings.record import Finding, Moment
 from polyarch.diagnosis.findings.request_names import route_of
-from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.runner.learning import Request
-from polyarch.diagnosis.lab.runner.plans import Plan, Sent
-from polyarch.diagnosis.lab.steps import Observe, Reference, Steps
 from polyarch.diagnosis.oracle.aims import LATE, LATE_JOBS, RACE, Call
 from polyarch.diagnosis.oracle.checkers import overtaking
 from polyarch.diagnosis.oracle.checkers.differences import Item
@@ -37,10 +35,6 @@ from polyarch.diagnosis.oracle.usual.requests import Usual
 
 _RIVALS, _AHEAD = 3, 100
 """Kinds of later write for each job, and the steps in which they are sought."""
-_BRIEF, _CATCHING_UP, _RETRYING = 1.0, 6.0, 10.0
-"""Seconds for which work is awaited: at first; before a finding, since many poll every five; and behind a job
-that fails, which gets time to use up its attempts."""
-
 _OVERTAKEN = Cause(
     "late-job",
     "A slow job undoes a newer change",
@@ -58,7 +52,7 @@ def inquiries(notes: Notes, write: Request) -> Iterator[Inquiry]:
     """For a write with a job, one for each later write to the same tables."""
     if isinstance(write, Shown) and not write.is_read and write.usual.workers:
         for rival in _rivals(notes, write):
-            pair = Pair(write, Sent(rival), holds_worker=True)
+            pair = Pair(write, Send(rival), holds_worker=True)
             yield Inquiry(write, partial(_overtake, notes, pair), partner=rival)
 
 
@@ -83,23 +77,20 @@ def _overtake(notes: Notes, pair: Pair) -> Steps[Conclusion]:
     points = [call for call in points_of(pair, quick=True) if _is_chosen(notes, call)]
     if not points:
         return NotApplicable()
-    in_order = yield from Reference(pair.plan(pair.sent), 2)
+    in_order = yield from Sample(pair.scenario(pair.sent), 2)
     if in_order is None or not all(answer.accepted for answer in in_order.samples[0].answers):
         return NotApplicable()
     contested = overtaking.contests(pair.first.usual, in_order)
 
-    def is_open(seen: Observation) -> bool:
-        return bool(overtaking.undone(contested, seen)) or in_order.has_queued(seen)
-
     for call in points:
-        plan = _held(pair, pair.sent, call)
-        seen = yield from Observe(plan, lambda seen: _BRIEF * is_open(seen))
+        scenario = _held(pair, pair.sent, call)
+        seen = yield from Run(scenario)
         if not any(timed.struck for timed in seen.calls):
             yield Doubt(undecided(notes, pair, "its job could not be held"))
         if seen.is_valid and _has_a_job_waiting(notes, pair, in_order, seen):
             found = yield from _if_it_blocks(notes, pair, call, in_order, seen)
         elif overtaking.undone(contested, seen):
-            found = yield from _if_it_undoes(notes, pair, plan, in_order, contested)
+            found = yield from _if_it_undoes(notes, pair, scenario, in_order, contested)
         else:
             found = None
         if found:
@@ -116,8 +107,8 @@ def _is_chosen(notes: Notes, call: Call) -> bool:
     return not notes.scope.parts or bool({call.caller, call.callee} & {*notes.scope.parts})
 
 
-def _held(pair: Pair, sent: Sequence[Sent], call: Call) -> Plan:
-    return pair.plan(sent, call)._replace(is_overtaken=True)
+def _held(pair: Pair, sent: Sequence[Send], call: Call) -> Scenario:
+    return pair.scenario(sent).with_race(call, after_the_answer=True)
 
 
 def _premise(pair: Pair) -> str:
@@ -148,12 +139,12 @@ def _finding(
 
 
 def _if_it_undoes(
-    notes: Notes, pair: Pair, plan: Plan, in_order: Usual, contested: Sequence[overtaking.Contest]
+    notes: Notes, pair: Pair, scenario: Scenario, in_order: Usual, contested: Sequence[overtaking.Contest]
 ) -> Steps[Finding | None]:
     rival = pair.sent[1]
     if not (standing_for(rival.request, notes.writes) or rival.request).usual.workers:
         # "Mark all as read" rightly misses what is not there yet.  Only its own changes can be undone.
-        alone = yield from Reference(pair.plan([rival]), 1)
+        alone = yield from Sample(pair.scenario([rival]), 1)
         own = {row_of(change) for change in alone.samples[0].changes} if alone else set()
         contested = [
             contest
@@ -175,10 +166,7 @@ def _if_it_undoes(
             return replace(finding, rows=changed_rows(seen.changes, [lost]))
         return None  # a worker has caught up
 
-    def patience(seen: Observation) -> float:
-        return _CATCHING_UP * bool(overtaking.undone(contested, seen))
-
-    return (yield from Confirm(plan, judge, (), patience, [pair.plan(pair.sent)]))
+    return (yield from Confirm(scenario, judge, (), [pair.scenario(pair.sent)]))
 
 
 def _lost(edit: Edit) -> Item:
@@ -197,8 +185,8 @@ def _if_it_blocks(
 ) -> Steps[Finding | None]:
     """``waiting`` has left a job in its queue.  That may be a slow retry, so a further job must tell."""
     next_job = _next_job(notes, pair)
-    sent = *pair.sent, Sent(next_job)
-    longer = yield from Reference(pair.plan(sent), 1)
+    sent = *pair.sent, Send(next_job)
+    longer = yield from Sample(pair.scenario(sent), 1)
     places = overtaking.places_of_the_next_job(in_order.samples[0], longer) if longer else set()
     still_waits = undecided(notes, pair, "a job still waited in its queue")
 
@@ -213,8 +201,8 @@ def _if_it_blocks(
         attempts = sum(timed.call.name == call.name for timed in seen.calls)
         fate = f"sends {call.name} {attempts} times in vain" if attempts > 2 else "never ends that job"
         evidence = (
-            f"{_premise(pair)}, {call.caller} {fate}. A later {next_job.name} succeeds, but after "
-            f"{_RETRYING:.0f} s its job has still not changed {_name(place)}."
+            f"{_premise(pair)}, {call.caller} {fate}. A later {next_job.name} succeeds, but its job "
+            f"never changes {_name(place)}."
         )
         wrong = Item("missing", Kind(place, "insert", "", "row"), "")
         finding = _finding(notes, pair, _POISONED, evidence, seen, wrong)
@@ -223,9 +211,7 @@ def _if_it_blocks(
     if not places:
         yield Doubt(still_waits)
         return None
-    return (
-        yield from Confirm(_held(pair, sent, call), judge, still_waits, lambda s: _RETRYING * is_blocked(s))
-    )
+    return (yield from Confirm(_held(pair, sent, call), judge, still_waits))
 
 
 def _next_job(notes: Notes, pair: Pair) -> Shown:

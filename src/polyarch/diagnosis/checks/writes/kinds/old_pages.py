@@ -9,13 +9,11 @@ from polyarch.diagnosis.checks.writes.calls.findings import Cause, order_finding
 from polyarch.diagnosis.checks.writes.calls.pairs import twice
 from polyarch.diagnosis.checks.writes.kind import ExperimentKind, Inquiry
 from polyarch.diagnosis.checks.writes.notes import Notes
+from polyarch.diagnosis.copy.journey import Request, Shown
+from polyarch.diagnosis.copy.scenario import Run, Sample, Scenario, Send, Steps
 from polyarch.diagnosis.engine.experiment import Conclusion, Finished, NotApplicable
 from polyarch.diagnosis.engine.steps import Confirm, Doubt
 from polyarch.diagnosis.findings.record import Finding
-from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.runner.learning import Request
-from polyarch.diagnosis.lab.runner.plans import Plan, Sent
-from polyarch.diagnosis.lab.steps import Observe, Reference, Steps
 from polyarch.diagnosis.oracle.aims import RACE
 from polyarch.diagnosis.oracle.call_records import Gap
 from polyarch.diagnosis.oracle.checkers.repeats import doubled_work
@@ -40,7 +38,7 @@ def inquiries(notes: Notes, write: Request) -> Iterator[Inquiry]:
 
 
 def _take_twice(notes: Notes, write: Shown, page: Shown, chosen: set[str]) -> Steps[Conclusion]:
-    repeated = (yield from Reference(twice(write), 1)) if write.works else None
+    repeated = (yield from Sample(twice(write), 1)) if write.works else None
     if repeated is None or not doubled_work(write.usual, repeated.samples[0]):
         return NotApplicable()
     taken = chosen & (yield from _withdrawn(write, page))
@@ -63,7 +61,7 @@ def _take_twice(notes: Notes, write: Shown, page: Shown, chosen: set[str]) -> St
 
 def _withdrawn(write: Shown, page: Shown) -> Steps[set[str]]:
     """What the page offers before the write, and not after it."""
-    seen = yield from Observe(Plan((Sent(page),), start=write), sequel=lambda _: [page, write, page])
+    seen = yield from Run(Scenario(write, (Send(page),), later=(page, write, page)))
     if seen.pages:
         before, written, after = seen.pages
         if written.is_accepted and all(0 < read.status < 429 for read in (before, after)):

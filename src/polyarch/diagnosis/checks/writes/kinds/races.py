@@ -31,14 +31,13 @@ from polyarch.diagnosis.checks.writes.calls.pairs import (
 )
 from polyarch.diagnosis.checks.writes.kind import ExperimentKind, Inquiry
 from polyarch.diagnosis.checks.writes.notes import Notes
+from polyarch.diagnosis.copy.journey import Request
+from polyarch.diagnosis.copy.scenario import Sample, Scenario, Send, Steps
 from polyarch.diagnosis.engine.experiment import Conclusion, Finished, NotApplicable
 from polyarch.diagnosis.engine.scope import Scope
 from polyarch.diagnosis.engine.steps import Doubt
 from polyarch.diagnosis.findings.damage import damage_of
 from polyarch.diagnosis.findings.record import Finding
-from polyarch.diagnosis.lab.runner.learning import Request
-from polyarch.diagnosis.lab.runner.plans import Sent, plan_of
-from polyarch.diagnosis.lab.steps import Reference, Steps
 from polyarch.diagnosis.oracle.aims import RACE, SQLITE, Call
 from polyarch.diagnosis.oracle.call_records import Calls, Gap, Unguarded
 from polyarch.diagnosis.oracle.checkers.races import repeated_work
@@ -73,7 +72,9 @@ def about_pages(notes: Notes) -> Iterator[Inquiry]:
 
 def _about(notes: Notes, candidates: Iterable[Pair], most: int) -> Iterator[Inquiry]:
     scope = notes.scope
-    pairs = (pair for pair in candidates if _points(scope, pair))
+    pairs = (
+        pair._replace(other_instance=notes.other_instance) for pair in candidates if _points(scope, pair)
+    )
     for number, pair in enumerate(itertools.islice(pairs, most if scope.quick else None)):
         yield Inquiry(
             pair.first,
@@ -85,7 +86,7 @@ def _about(notes: Notes, candidates: Iterable[Pair], most: int) -> Iterator[Inqu
 
 
 def _is_a_double_click(pair: Pair) -> bool:
-    return pair.second == Sent(pair.first)
+    return pair.second == Send(pair.first)
 
 
 def _points(scope: Scope, pair: Pair) -> list[Call]:
@@ -96,7 +97,7 @@ def _points(scope: Scope, pair: Pair) -> list[Call]:
         if not scope.is_the_pair([sent.request.name for sent in pair.sent]):
             return []
         # A repair may have removed the read that made a point likely.
-        return points or points_of(Pair(pair.first, Sent(pair.first)), quick=True)
+        return points or points_of(Pair(pair.first, Send(pair.first)), quick=True)
     if scope.call:
         return [call for call in points if scope.is_the_call(str(call))]
     return [call for call in points if not scope.parts or {call.caller, call.callee} & {*scope.parts}]
@@ -124,7 +125,7 @@ def _race(notes: Notes, pair: Pair) -> Steps[Conclusion]:
     elif sooner and not later.samples[0].answers[0].accepted and later.name != earlier.name:
         accepted = copy.copy(later)
         accepted.learn([*sooner.samples])  # only now are the calls known at which it can be held
-        further = Pair(accepted, Sent(earlier))
+        further = Pair(accepted, Send(earlier), other_instance=pair.other_instance)
     if further:
         yield from overlap(notes, further, _points(scope, further))
     elif pair.second:
@@ -143,7 +144,7 @@ def _note_if_unguarded(notes: Notes, pair: Pair) -> Steps[None]:
 def _sooner(pair: Pair) -> Steps[Usual | None]:
     """What the later request of a journey does before the earlier; None if it needs what came between."""
     later = pair.in_order[1]
-    usual = (yield from Reference(pair.plan([Sent(later)]), 1)) if later.works else None
+    usual = (yield from Sample(pair.scenario([Send(later)]), 1)) if later.works else None
     works = usual and usual.samples[0].answers[0].accepted and (usual.effect.patterns or usual.is_read)
     return usual if works else None
 
@@ -151,7 +152,7 @@ def _sooner(pair: Pair) -> Steps[Usual | None]:
 def _edge(notes: Notes, request: Request) -> Steps[int]:
     """The repetitions after which exactly one more succeeds; 0 if there are none."""
     usual, stock = request.usual, stock_of(request)
-    repeated = yield from Reference(twice(request), 1)
+    repeated = yield from Sample(twice(request), 1)
     if repeated is None or request.is_login or usual.is_read:
         return 0
     both = repeated.samples[0]
@@ -160,7 +161,7 @@ def _edge(notes: Notes, request: Request) -> Steps[int]:
     if not repeated_work(usual, Usual(usual.context, [both])):
         return 0
     if (stock or 0) < FARTHEST and len(both.changes) <= _BULK:
-        many = yield from Reference(plan_of(request, times=(stock or _SOON) + 1), 1)
+        many = yield from Sample(Scenario.of(request, times=(stock or _SOON) + 1), 1)
         accepted = [answer.accepted for answer in many.samples[0].answers] if many else []
         if False in accepted[2:] and all(accepted[:2]):
             return accepted.index(False) - 1

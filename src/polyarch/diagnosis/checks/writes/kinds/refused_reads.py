@@ -11,11 +11,10 @@ from polyarch.diagnosis.checks.writes.calls.between_services import refusable
 from polyarch.diagnosis.checks.writes.calls.results import Result
 from polyarch.diagnosis.checks.writes.kind import ExperimentKind, Inquiry
 from polyarch.diagnosis.checks.writes.notes import Notes
+from polyarch.diagnosis.copy.journey import Request
+from polyarch.diagnosis.copy.scenario import Run, Scenario, Steps
 from polyarch.diagnosis.engine.experiment import Conclusion, Finished, NotApplicable
 from polyarch.diagnosis.findings.request_names import route_of
-from polyarch.diagnosis.lab.runner.learning import Request
-from polyarch.diagnosis.lab.runner.plans import plan_of
-from polyarch.diagnosis.lab.steps import Observe, Steps
 from polyarch.diagnosis.oracle.aims import REFUSED, Aim, Call
 from polyarch.diagnosis.oracle.call_records import Calls, Refusal
 from polyarch.diagnosis.oracle.observation import Observation
@@ -37,7 +36,7 @@ def about_pages(notes: Notes) -> Iterator[Inquiry]:
 
 
 def _refuse(notes: Notes, page: Request, call: Call) -> Steps[Conclusion]:
-    seen = yield from Observe(plan_of(page, [Aim(call, REFUSED)]))
+    seen = yield from Run(Scenario.of(page, [Aim(call, REFUSED)]))
     if not seen.is_valid:
         return NotApplicable()
     notes.add(_refusal(page, seen))

@@ -6,7 +6,7 @@ Otherwise it is a warning if it moves an amount or calls a partner."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from functools import partial
 from typing import NamedTuple
 
@@ -17,18 +17,17 @@ from polyarch.diagnosis.checks.writes.calls.pairs import twice
 from polyarch.diagnosis.checks.writes.calls.stories import afterwards
 from polyarch.diagnosis.checks.writes.kind import ExperimentKind, Inquiry
 from polyarch.diagnosis.checks.writes.notes import Notes
+from polyarch.diagnosis.copy.journey import Request
+from polyarch.diagnosis.copy.scenario import Run, Sample, Scenario, Steps
 from polyarch.diagnosis.engine.experiment import Conclusion, Finished, NotApplicable
 from polyarch.diagnosis.engine.ledger import not_fully_tested
 from polyarch.diagnosis.engine.scope import Scope
+from polyarch.diagnosis.engine.sequels import nearby_pages
 from polyarch.diagnosis.engine.steps import Confirm, Doubt
 from polyarch.diagnosis.findings.baseline import recognised_a_repeat
 from polyarch.diagnosis.findings.damage import pieces_of
 from polyarch.diagnosis.findings.record import Finding
 from polyarch.diagnosis.findings.request_names import is_listed
-from polyarch.diagnosis.lab.journeys.sequels import nearby_pages
-from polyarch.diagnosis.lab.runner.learning import Request
-from polyarch.diagnosis.lab.runner.plans import plan_of
-from polyarch.diagnosis.lab.steps import Observe, Reference, Steps
 from polyarch.diagnosis.oracle import hints
 from polyarch.diagnosis.oracle.aims import LOST_REPLY, LOST_REQUEST
 from polyarch.diagnosis.oracle.call_records import Calls, Gap
@@ -64,13 +63,11 @@ def inquiries(notes: Notes, write: Request) -> Iterator[Inquiry]:
 
 
 def _send_twice(notes: Notes, write: Request) -> Steps[Conclusion]:
-    def pages_if_doubled(seen: Observation) -> Sequence[Request]:
-        return nearby_pages(write) if doubled_work(write.usual, seen) and not write.is_login else ()
-
     if not write.works:
         yield Doubt([not_fully_tested(write.name, _TWICE, "it stopped working before it was repeated")])
         return Finished()
-    repeated = yield from Reference(twice(write), 1, pages_if_doubled)
+    pages = () if write.is_login else nearby_pages(write)
+    repeated = yield from Sample(twice(write).going_on(pages), 1)
     if repeated is None:
         return NotApplicable()
     first = repeated.samples[0]
@@ -83,7 +80,7 @@ def _send_twice(notes: Notes, write: Request) -> Steps[Conclusion]:
             return None
         found, harm = _judged(notes, write, Usual(repeated.context, [first, seen])), ""
         if seen.failing and (work := doubled_work(write.usual, seen)):
-            single = yield from Observe(plan_of(write), sequel=lambda _: nearby_pages(write))
+            single = yield from Run(Scenario.of(write).going_on(nearby_pages(write)))
             broken = tuple(page for page in seen.failing if page not in single.failing)
             if broken and single.is_valid:
                 found = HalfRepeat([], work, True, "A page cannot cope with that.")
@@ -97,7 +94,7 @@ def _send_twice(notes: Notes, write: Request) -> Steps[Conclusion]:
         return replace(repeat_finding(write, found, notes.scope.repeat), afterwards=harm, pieces=pieces)
 
     suspicion = _judged(notes, write, repeated)
-    if suspicion or moved or first.failing:
+    if suspicion or moved or (first.failing and doubled_work(write.usual, first)):
         unrepeated = not_fully_tested(write.name, _TWICE, "its work was done twice, but not each time")
         is_serious = moved or (suspicion and suspicion.is_certain)
         yield Confirm(twice(write), judge, [unrepeated] if is_serious else [])

@@ -12,11 +12,11 @@ from polyarch.diagnosis.checks.writes.calls.strikes import strike
 from polyarch.diagnosis.checks.writes.kind import ExperimentKind, Inquiry
 from polyarch.diagnosis.checks.writes.kinds import faults
 from polyarch.diagnosis.checks.writes.notes import Notes
+from polyarch.diagnosis.copy.journey import Request
+from polyarch.diagnosis.copy.scenario import Sample, Steps
 from polyarch.diagnosis.engine.experiment import Conclusion, Finished, NotApplicable
 from polyarch.diagnosis.engine.ledger import not_fully_tested
 from polyarch.diagnosis.engine.steps import Doubt
-from polyarch.diagnosis.lab.runner.learning import Request
-from polyarch.diagnosis.lab.steps import Reference, Steps
 from polyarch.diagnosis.oracle.aims import HELD, LATE
 from polyarch.diagnosis.oracle.call_records import PROMISED, WRONG, Calls
 from polyarch.diagnosis.oracle.checkers.races import repeated_work
@@ -52,7 +52,7 @@ def _retry(notes: Notes, request: Request) -> Steps[Conclusion]:
         return Finished()
     # After a rewind, one sample can show that there is nothing to judge.
     for samples in 1, 2:
-        repeated = yield from Reference(twice(request), samples)
+        repeated = yield from Sample(twice(request), samples)
         if repeated is None:
             return NotApplicable()
         anew = repeated_work(request.usual, repeated)

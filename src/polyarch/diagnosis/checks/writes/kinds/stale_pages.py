@@ -12,15 +12,12 @@ from typing import NamedTuple
 
 from polyarch.diagnosis.checks.writes.kind import ExperimentKind, Inquiry
 from polyarch.diagnosis.checks.writes.notes import Notes
+from polyarch.diagnosis.copy.journey import Request, Shown, work_of
+from polyarch.diagnosis.copy.scenario import Mark, Restart, Run, Scenario, Send, Steps
 from polyarch.diagnosis.engine.experiment import Conclusion, NotApplicable
 from polyarch.diagnosis.engine.steps import Report
 from polyarch.diagnosis.findings.of_outages import NOT_TRIED
 from polyarch.diagnosis.findings.record import Finding, Moment
-from polyarch.diagnosis.lab.journeys.selection import work_of
-from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.runner.learning import Request
-from polyarch.diagnosis.lab.runner.plans import Plan, Sent
-from polyarch.diagnosis.lab.steps import Observe, ReadAround, Steps
 from polyarch.diagnosis.oracle.aims import RACE, Call
 from polyarch.diagnosis.oracle.checkers.pages import Readings, is_stale
 from polyarch.diagnosis.oracle.usual.facts import Place
@@ -66,21 +63,33 @@ def _read_again(notes: Notes, write: Shown) -> Steps[Conclusion]:
         remembered = [(call, place) for call in skipped for place in places if place.is_named_by(call)]
         if not remembered or not write.works:
             continue
-        first = yield from ReadAround(write, page)
+        first = yield from _read_around(write, page)
         if first is None or not is_stale([first]):
             continue
-        second = yield from ReadAround(write, page)
+        second = yield from _read_around(write, page)
         if second is not None and is_stale([first, second]):
             yield Report(_finding(notes, write, second, *remembered[0]))
             break
     return NotApplicable()
 
 
+def _read_around(write: Shown, page: Shown) -> Steps[Readings | None]:
+    """Read a page before a write, after it, and after a restart.  None if either request fails after a
+    restart, as it does when sessions are in memory."""
+    yield Restart(write.before, keeps_files=True)
+    before = yield from Send(page)
+    if before.response.status != page.response.status or not (yield from Send(write)).page.is_accepted:
+        return None
+    warm = yield from Send(page)
+    yield Restart((yield from Mark()), keeps_files=True)
+    return Readings(before.page, warm.page, (yield from Send(page)).page)
+
+
 def _skipped_queries(notes: Notes, page: Shown) -> Steps[list[Call]]:
     for known in notes.of(_Remembers):
         if known.page == page.name:
             return known.queries
-    again = yield from Observe(Plan((Sent(page),), before=(Sent(page),)))
+    again = yield from Run(Scenario(page, (Send(page),), before=(page,)))
     made = {timed.call.name for timed in again.calls}
     queries = [timed.call for timed in page.seen.calls if timed.call.name not in made]
     notes.add(_Remembers(page.name, queries))

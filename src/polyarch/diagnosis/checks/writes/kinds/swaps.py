@@ -14,14 +14,12 @@ from polyarch.diagnosis.checks.writes.calls.pairs import Pair, standing_for
 from polyarch.diagnosis.checks.writes.calls.rows import changed_rows
 from polyarch.diagnosis.checks.writes.kind import ExperimentKind, Inquiry
 from polyarch.diagnosis.checks.writes.notes import Notes
+from polyarch.diagnosis.copy.journey import Request, Shown
+from polyarch.diagnosis.copy.scenario import Run, Send, Steps
 from polyarch.diagnosis.engine.experiment import Conclusion, Finished
 from polyarch.diagnosis.engine.steps import Confirm, Doubt
 from polyarch.diagnosis.findings.record import Finding
 from polyarch.diagnosis.findings.request_names import route_of
-from polyarch.diagnosis.lab.journeys.shown import Shown
-from polyarch.diagnosis.lab.runner.learning import Request
-from polyarch.diagnosis.lab.runner.plans import Sent
-from polyarch.diagnosis.lab.steps import Observe, Steps
 from polyarch.diagnosis.oracle.aims import RACE, Call
 from polyarch.diagnosis.oracle.checkers.promises import is_event
 from polyarch.diagnosis.oracle.checkers.sequences import (
@@ -37,9 +35,6 @@ from polyarch.diagnosis.oracle.observation import Observation
 
 _SWAPS = 4
 """Pairs for each kind of write.  A test suite repeats the same few many times."""
-_CATCHING_UP = 6.0
-"""Seconds in which a worker may still apply an event that came too early.  Many poll every five."""
-
 _FORM = Cause(
     "stale-form",
     "An old form undoes a newer change",
@@ -150,18 +145,14 @@ def _source_of(write: Shown, value: str) -> Shown | None:
 
 def _swap(notes: Notes, succession: _Succession, occasion: _Occasion) -> Steps[Conclusion]:
     first, second, edit = succession
-    pair = Pair(first, Sent(second))
-    swapped = pair.plan(pair.sent, occasion.held) if occasion.held else pair.plan(pair.sent[::-1])
-
-    def patience(seen: Observation) -> float:
-        may_catch_up = first.usual.context.idle or not notes.is_prompt
-        return _CATCHING_UP if may_catch_up and not is_applied(edit, seen) else 0.0
+    pair = Pair(first, Send(second))
+    swapped = pair.scenario(pair.sent, occasion.held) if occasion.held else pair.scenario(pair.sent[::-1])
 
     def judge(seen: Observation) -> Steps[Finding | None]:
         cause = occasion.cause
         if not is_dropped(edit, seen):
             return None  # a worker has caught up
-        if cause is not _EARLY and not is_applied(edit, (yield from Observe(pair.plan([Sent(second)])))):
+        if cause is not _EARLY and not is_applied(edit, (yield from Run(pair.scenario([Send(second)])))):
             if cause is _FORM or not is_event(second.form):
                 return None  # a user's request that needs the first has done nothing
             cause = _EARLY
@@ -173,11 +164,13 @@ def _swap(notes: Notes, succession: _Succession, occasion: _Occasion) -> Steps[C
             return None
         return replace(finding, rows=changed_rows(seen.changes, [lost]))
 
-    seen = yield from Observe(swapped)
+    seen = yield from Run(swapped)
     if occasion.held and not seen.hit:
         yield Doubt(undecided(notes, pair, seen.gap or "a call could not be found again"))
-    if is_dropped(edit, seen) and is_applied(edit, (yield from Observe(pair.plan(pair.sent), patience))):
-        finding = yield from Confirm(swapped, judge, (), patience, [pair.plan(pair.sent)])
+    if is_dropped(edit, seen) and is_applied(
+        edit, (yield from Run(pair.scenario(pair.sent), is_confirmation=True))
+    ):
+        finding = yield from Confirm(swapped, judge, (), [pair.scenario(pair.sent)])
         if finding:
             notes.add(finding)
     return Finished()

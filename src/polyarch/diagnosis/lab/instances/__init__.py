@@ -1,1 +1,0 @@
-"""Runs several instances or versions of the programs, and sends a journey to them."""
