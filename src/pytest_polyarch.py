@@ -1,4 +1,4 @@
-"""``polyarch check`` from pytest: the fixture ``polyarch_check``.
+"""Polyarch in pytest: files named ``*.scenario.yaml`` as tests, and the fixture ``polyarch_check``.
 
     def test_my_store_is_linearizable(polyarch_check):
         polyarch_check(MyStore(servers=3), Kv(keys=3), seeds=200)
@@ -32,6 +32,16 @@ def pytest_addoption(parser: Any) -> None:
     )
     kept = "folder for failing schedules (%(default)s)"
     group.addoption("--polyarch-folder", default=".polyarch/failing", help=kept)
+    group.addoption("--polyarch-on", choices=("local", "docker"), help="where scenarios start their system")
+
+
+def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> pytest.Collector | None:
+    """A scenario is a test, and so is a saved finding that has been given such a name."""
+    if not file_path.name.endswith((".scenario.yaml", ".scenario.yml", ".scenario.json")):
+        return None
+    from polyarch.cli.scenario_tests import ScenarioFile
+
+    return ScenarioFile.from_parent(parent, path=file_path)
 
 
 @pytest.fixture

@@ -11,6 +11,7 @@ import pytest
 import polyarch as pa
 from polyarch.checking.loop import examples
 from polyarch.diagnosis.findings.saved import read_finding
+from polyarch.diagnosis.findings.scenario_files import read_scenario
 from polyarch.experiment import catalogue
 from polyarch.experiment.recording.format import load_recording
 from polyarch.experiment.results import profile, run, stored
@@ -36,7 +37,7 @@ RECORDS = {
 }
 
 NEWEST = {
-    stored.FINDING: ("marked/finding-2.json", read_finding),
+    stored.FINDING: ("marked/finding-3.json", read_finding),
     stored.RECORD: ("marked/record-2.json", lambda file: run.load(file, pa.RunRecord)),
     stored.PROFILE: ("marked/profile-1.json", profile.read),
     stored.RECORDING: ("recording.json.gz", load_recording),
@@ -79,6 +80,12 @@ def test_the_newest_version_has_a_sample_and_the_next_is_refused_by_name(kind, t
         (tmp_path / "file.json").write_text(json.dumps({**document(name), "polyarch": mark}))
         with pytest.raises(ValueError, match=why):
             read(tmp_path / "file.json")
+
+
+def test_findings_and_scenarios_of_any_release_name_their_requests():
+    assert read_finding(STORED / "marked/finding-2.json").request == "REDIS /xadd/announced"
+    assert read_finding(STORED / "marked/finding-3.json").other == "POST /locker"
+    assert read_scenario(STORED / "marked/scenario-1.yaml").written.call == "SET locker"
 
 
 @pytest.mark.parametrize("name", ["first/schedule.json", "schedule-raft.json", "marked/check-2.json"])

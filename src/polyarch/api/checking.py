@@ -202,10 +202,15 @@ def replay(
     ``record``: a file for every message of this run, whether it fails or not; for a real system, only of
     a run that fails.
 
-    Given a finding that ``break_`` or ``run`` has saved, it repeats that experiment.
+    Given a finding that ``break_`` or ``run`` has saved, it repeats that experiment.  Given a scenario in
+    a YAML file, it makes that one.
     """
     if record is not None:  # it may be a parameter of the user's class
         parameters["record"] = record
+    if Path(file).suffix in (".yaml", ".yml"):
+        from polyarch.api.scenarios import replay_scenario
+
+        return replay_scenario(Path(file), *own, progress=progress, **parameters)
     if stores.is_saved_finding(file):
         from polyarch.api.repeating import repeat_finding
 

@@ -50,7 +50,7 @@ from polyarch.runtimes.base import SessionError
 from polyarch.runtimes.hints import say
 from polyarch.runtimes.supervise.scratch import scratch_folder
 
-_SYSTEM_FILES = ("compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml", "Procfile")
+SYSTEM_FILES = ("compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml", "Procfile")
 _LIMIT = 1800.0
 """Seconds after which no further experiment begins."""
 
@@ -291,7 +291,7 @@ def system_in(given: str | Path) -> str:
     """The file of a system that may be given by its folder."""
     if not os.path.isdir(given):
         return str(given)
-    files = (Path(given, name) for name in _SYSTEM_FILES)
+    files = (Path(given, name) for name in SYSTEM_FILES)
     if (found := next((file for file in files if file.is_file()), None)) is None:
         raise BadUse(f"{Path(given).absolute()} has neither a Compose file nor a Procfile: name yours")
     return str(found)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from pathlib import Path
 from typing import Any, cast
 
@@ -25,7 +25,7 @@ from polyarch.diagnosis.findings.gate import gated
 from polyarch.diagnosis.findings.record import INVARIANT, OF_WRITES, Diagnosis, Finding
 from polyarch.diagnosis.findings.request_names import count_kinds, is_called, with_any_number, without_number
 from polyarch.diagnosis.findings.saved import SavedFinding, read_finding
-from polyarch.diagnosis.oracle.aims import AT_A_CALL, RACE
+from polyarch.diagnosis.oracle.aims import AT_A_CALL, HELD, RACE
 from polyarch.diagnosis.oracle.ways import WAYS
 from polyarch.diagnosis.outages.diagnose import diagnose
 from polyarch.experiment.errors import BadUse
@@ -34,10 +34,13 @@ from polyarch.experiment.results.targets import Judged
 from polyarch.experiment.settings import resolve
 from polyarch.experiment.settings.checks import one_line
 from polyarch.experiment.settings.options import Conditions
+from polyarch.experiment.trial.spec import Question
 from polyarch.own_systems.description.invariants import ignored_in
+from polyarch.own_systems.description.located_yaml import Map
 from polyarch.own_systems.readers.detect import is_system
 from polyarch.own_systems.requests.job import Requests
 from polyarch.own_systems.requests.secrets import SECRETS, secrets_for
+from polyarch.own_systems.requests.visits import Script
 from polyarch.own_systems.system import OwnSystem
 from polyarch.runtimes.hints import say
 
@@ -48,31 +51,21 @@ _ROUNDS = 3
 
 def repeat_finding(given: Path, *own: str | Path, progress: Progress | None, **parameters: Any) -> Diagnosis:
     """Make the experiment of a finding again.  ``own``: the system, if it is elsewhere."""
-    saved, target = _opened(given, own)
+    saved, target = opened(given, own)
     parameters = {"on": saved.on, "front": saved.front, **saved.options, **parameters}
     since = parameters.pop("since", None)
     if (saved.move in STAGES) != (since is not None):
         raise BadUse("--since must name the old version for a finding about an upgrade, and only for that")
-    scope = _scope(saved, parameters.pop("tests", ""))
-    with one_line():
-        values = {
-            name: kind(parameters.pop(name)) for name, kind in _CONDITIONS.items() if name in parameters
-        }
+    scope = scope_of(saved, parameters.pop("tests", ""))
+    values = conditions_in(parameters)
     command = suggested("replay", given, *own)
 
     ignored: list[str] = []
 
     def examined(tell: Progress | None, scope: Scope, apart: Collection[str]) -> Diagnosis:
-        with one_line():
-            question = reporting([resolve.question(target, None, Conditions(**values), parameters)], tell)[0]
-            job, root = (
-                cast("Requests", question.job),
-                Path(cast("OwnSystem", question.architecture).description.root),
-            )
-            uploads = root / SECRETS.parent if is_name_of_a_finding(given) else given.absolute().parent
-            journey = job.journey_of(saved.journey, uploads) if saved.journey else job.journey
-            secrets_for([repr(journey)], root)
-            ignored[:] = ignored_in(cast("OwnSystem", question.architecture).description)
+        uploads = None if is_name_of_a_finding(given) else given.absolute().parent
+        question, journey, ignored[:] = prepared(target, values, parameters, saved.journey, uploads, tell)
+        job = cast("Requests", question.job)
         if saved.rewinds or not saved.parts:
             is_of_a_visit = job.ask or not (saved.rewinds or job.is_guessed)
             source = Source(journey=None if is_of_a_visit else journey, apart=apart)
@@ -89,7 +82,7 @@ def repeat_finding(given: Path, *own: str | Path, progress: Progress | None, **p
         tell: Progress | None, sought: SavedFinding, scope: Scope, apart: Collection[str] = ()
     ) -> Diagnosis:
         return in_words(
-            lambda: examined(tell, scope, apart), lambda one: _judged(one, sought, command, ignored)
+            lambda: examined(tell, scope, apart), lambda one: judged_finding(one, sought, command, ignored)
         )
 
     def rounds(tell: Progress | None) -> Diagnosis:
@@ -97,18 +90,48 @@ def repeat_finding(given: Path, *own: str | Path, progress: Progress | None, **p
             found = judged(tell, saved, scope)
             if found.exit_code == 1 or not found.expected[0].met:
                 break
-        if renamed := _renamed(saved, found):
+        if renamed := renamed_requests(saved, found):
             request, other = (renamed.get(name, name) for name in (saved.request, saved.other))
             is_quick = saved.quick and saved.fault != RACE  # a quick run leaves out some pairs
-            sought = replace(saved, request=request, other=other, quick=is_quick)
-            return judged(tell, sought, _scope(sought, ""), renamed.values())
+            sought = replace(saved, request=request, other=other, quick=is_quick, scenario={})
+            return judged(tell, sought, scope_of(sought, ""), renamed.values())
         return found
 
     return in_a_sandbox(target, {**values, **parameters}, lambda _: performed(rounds, values["on"], progress))
 
 
-def _opened(given: Path, own: Sequence[str | Path]) -> tuple[SavedFinding, str]:
-    """The finding, and its system."""
+def conditions_in(parameters: dict[str, Any]) -> dict[str, Any]:
+    """Take those out that are no options of the system."""
+    with one_line():
+        return {name: kind(parameters.pop(name)) for name, kind in _CONDITIONS.items() if name in parameters}
+
+
+def prepared(
+    target: str,
+    conditions: Mapping[str, Any],
+    parameters: Mapping[str, Any],
+    steps: Map | Sequence[str | dict[str, Any]],
+    uploads: Path | None,
+    tell: Progress | None,
+) -> tuple[Question, Script | None, Sequence[str]]:
+    """The system, its journey, and its entries of ``ignore``.  ``steps``: in place of the journey in its
+    settings.  ``uploads``: the folder of their files, unless that is the project's ``.polyarch``."""
+    with one_line():
+        (question,) = reporting([resolve.question(target, None, Conditions(**conditions), parameters)], tell)
+        job, description = (
+            cast("Requests", question.job),
+            cast("OwnSystem", question.architecture).description,
+        )
+        root = Path(description.root)
+        journey = job.journey_of(steps, uploads or root / SECRETS.parent) if steps else job.journey
+        secrets_for([repr(journey)], root)
+        return question, journey, ignored_in(description)
+
+
+def opened(
+    given: Path, own: Sequence[str | Path], find: Callable[[str], str] | None = None
+) -> tuple[SavedFinding, str]:
+    """The finding, and its system.  ``find`` gives the path for the name of that."""
     is_cached = is_name_of_a_finding(given)
     file = cached_finding(given.name) if is_cached else given
     if is_cached and not file.exists():
@@ -116,6 +139,7 @@ def _opened(given: Path, own: Sequence[str | Path]) -> tuple[SavedFinding, str]:
     with one_line():
         saved = read_finding(file, is_cached=is_cached)
     folder = file.absolute().parent
+    own = [find(saved.system)] if find else own
     if not own and not (saved.system and (is_cached or folder.name == SECRETS.parent.name)):
         raise BadUse(
             f"{given} does not lie in its project, so name the system: polyarch replay FILE compose.yaml"
@@ -128,7 +152,8 @@ def _opened(given: Path, own: Sequence[str | Path]) -> tuple[SavedFinding, str]:
     return saved, target
 
 
-def _scope(saved: SavedFinding, traffic: str) -> Scope:
+def scope_of(saved: SavedFinding, traffic: str) -> Scope:
+    """The experiments that decide a finding.  ``traffic``: the command that is its load."""
     if saved.move in STAGES:
         return Scope(quick=True)
     if saved.move:
@@ -142,7 +167,7 @@ def _scope(saved: SavedFinding, traffic: str) -> Scope:
             parts=parts, ways=[way], quick=saved.rewinds, traffic=traffic, takes=lambda _: is_of_data
         )
     ways = [saved.fault] if saved.fault in AT_A_CALL else []
-    scope = Scope(ways=ways, races=saved.fault == RACE, quick=saved.quick)
+    scope = Scope(ways=ways, races=saved.fault == RACE, quick=saved.quick and saved.fault != HELD)
     if saved.cause == INVARIANT and scope.races:  # its second request is unknown
         return scope
     names = frozenset({saved.request, saved.other} - {""})
@@ -151,11 +176,14 @@ def _scope(saved: SavedFinding, traffic: str) -> Scope:
             scope, takes=lambda one: any(is_called(without_number(one.name), name) for name in names)
         )
     return dataclasses.replace(
-        scope, takes=lambda one: any(is_called(one.name, name) for name in names), pair=names
+        scope,
+        takes=lambda one: any(is_called(one.name, name) for name in names),
+        pair=names,
+        written=saved.written,
     )
 
 
-def _renamed(saved: SavedFinding, found: Diagnosis) -> dict[str, str]:
+def renamed_requests(saved: SavedFinding, found: Diagnosis) -> dict[str, str]:
     """A repair may merge or split kinds of write, so that a saved name means another request, or none.  Each
     such name gets one that means all requests which it may have meant."""
     met = found.expected[0].met
@@ -175,7 +203,9 @@ def _renamed(saved: SavedFinding, found: Diagnosis) -> dict[str, str]:
     return renamed
 
 
-def _judged(found: Diagnosis, saved: SavedFinding, command: str, ignored: Sequence[str] = ()) -> Diagnosis:
+def judged_finding(
+    found: Diagnosis, saved: SavedFinding, command: str, ignored: Sequence[str] = ()
+) -> Diagnosis:
     if not (saved.rewinds or saved.parts):
         found = replace(found, findings=tuple(map(as_of_a_visit, found.findings or ())))
     same, target = recurrences(saved.finding, found), f"findings.{saved.kind}=0"

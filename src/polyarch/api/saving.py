@@ -20,6 +20,7 @@ from polyarch.diagnosis.findings.damage import BYPASSED
 from polyarch.diagnosis.findings.record import Diagnosis, Finding
 from polyarch.diagnosis.findings.request_names import count_kinds
 from polyarch.diagnosis.findings.saved import OPTIONS, SavedFinding, file_name
+from polyarch.diagnosis.findings.written import fields_of
 from polyarch.experiment.results import outputs
 from polyarch.experiment.results.files import write_file
 from polyarch.experiment.results.stored import FINDING, cached_finding
@@ -103,14 +104,16 @@ class _Saver:
             self.written[file] = saved
             write_file(file, _encoded(saved), outputs.INTERNAL)
 
-    def _format(self) -> str:
-        """An older release would send a message as HTTP.  It can read any other finding."""
+    def _format(self, scenario: Mapping[str, str]) -> str:
+        """The oldest that can hold it.  Releases that read only the first would send a message as HTTP."""
         has_messages = any(str(step["ask"]).split()[0] in PROTOCOLS for step in self.journey)
-        return (FINDING if has_messages else FINDING._replace(migrations=())).mark
+        return FINDING.mark if scenario else f"{FINDING.name} {2 if has_messages else 1}"
 
     def _described(self, one: Finding) -> SavedFinding:
+        scenario = fields_of(one)
         return SavedFinding(
-            polyarch=self._format(), system="" if self.program else Path(self.system.file).name,
+            polyarch=self._format(scenario), scenario=scenario,
+            system="" if self.program else Path(self.system.file).name,
             on=cast("Any", self.question.runtime), kind=one.kind, fault=one.fault, cause=one.cause,
             service=one.service, part=one.part, request=redacted(one.request), other=redacted(one.other),
             parts=() if one.call or one.move else parts_of(one), move=one.move,
@@ -181,4 +184,6 @@ def _has_a_secret(text: str) -> bool:
 
 
 def _encoded(saved: SavedFinding) -> str:
+    if saved.scenario:
+        saved = replace(saved, fault="", request="", other="")
     return msgspec.json.format(msgspec.json.encode(saved)).decode() + "\n"

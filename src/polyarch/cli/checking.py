@@ -195,7 +195,7 @@ def _logged(check: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def replay_(
-    file: Annotated[Path, Option(help="A schedule that polyarch check saved, or a finding of break or run.")],
+    file: Annotated[Path, Option(help="A schedule of check, a finding of break or run, or a scenario.")],
     /,
     *own: Annotated[
         Path,
@@ -220,7 +220,7 @@ def replay_(
     faults are repeated five times.
 
     Exit code 1: the promise was broken again; 0: it was not, because the code has changed;
-    3: a saved finding could not be tested.
+    3: a saved finding or a scenario could not be tested.
     """
     parameters |= {"ask": "\n".join(ask)} if ask else {}
     given = {"record": record}

@@ -171,6 +171,7 @@ def _structure(text: bytes | str) -> Iterator[bytes]:
 
 
 COMPOSE = Limit("a Compose file or polyarch.yaml", 5, depth=64, values=200_000)
+SCENARIO = COMPOSE._replace(what="a scenario")
 ENV_FILE = Limit("an env file", 5, depth=32)
 DOCKERFILE = Limit("a Dockerfile", 2, depth=32)
 PROCFILE = Limit("a Procfile", 1)

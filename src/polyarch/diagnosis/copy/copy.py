@@ -194,14 +194,14 @@ class Copy:
 
     def begin_experiments(self, writes: Sequence[Shown], deadline: float, *, is_quick: bool) -> None:
         """Get ready for scenarios with these writes.  ``deadline``: a monotonic time."""
+        self.experiments = 0
         self.invariants.begin()
         self.invariants.is_rewound = True
         self.health.keeps_results = bool(self.invariants.states)
         self.controls = Controls(self.health, writes)
         self.restorer.may_restart = True
         self.settler.deadline = deadline + durations.GRACE
-        if is_quick:
-            self.sender.faults.longest_delay = durations.HOLD
+        self.sender.faults.longest_delay = durations.HOLD if is_quick else durations.HOLD_A_WRITE
 
     def follow_the_versions(self, first: Copy | None = None) -> None:
         """Get ready for an upgrade.  ``first``: the copy whose journey this one will be sent."""

@@ -66,7 +66,8 @@ class Invariants:
         """Whether the stores are put back after each look, so that nothing heals and nothing lasts."""
 
     def begin(self) -> None:
-        """Evaluate them before any fault."""
+        """Evaluate them before any fault, and forget earlier breaches."""
+        self.states = [_State(state.invariant) for state in self.states]
         self.look(self.blame(self.subject.system.front_service, "", "Without any fault"), -1)
         self._looked = False
 

@@ -14,6 +14,7 @@ _RANDOM_LETTERS = re.compile(r"[a-z][A-Z]{2}|[A-Z][a-z]?[A-Z][a-z]?[A-Z]|^[a-f]{
 
 
 def is_same_page(one: str, other: str) -> bool:
+    """Whether two paths differ only in their ids."""
     parts, others = one.split("/"), other.split("/")
     return len(parts) == len(others) and all(
         a == b or "N" in (a, b) or _RANDOM_LETTERS.search(a + b) for a, b in zip(parts, others)

@@ -12,6 +12,7 @@ from polyarch.diagnosis.copy.journey import Request
 from polyarch.diagnosis.findings.of_outages import Repeat
 from polyarch.diagnosis.findings.record import Diagnosis
 from polyarch.diagnosis.findings.request_names import is_called
+from polyarch.diagnosis.findings.written import Written
 from polyarch.diagnosis.oracle.aims import (
     AT_A_CALL,
     BETWEEN_SERVICES,
@@ -66,6 +67,8 @@ class Scope:
     """Whether a request is tested."""
     pair: frozenset[str] = frozenset()
     """The names of the only requests that race, for a saved finding."""
+    written: Written | None = None
+    """A scenario that is made however unlikely it seems.  It has its own way of naming ``call``."""
     searches: bool = False
     """Whether it is for ``check``, which makes only faults at calls, and combines them."""
     faults: Sequence[Aim] = ()
@@ -100,6 +103,8 @@ class Scope:
 
     def is_the_call(self, name: str) -> bool:
         """Whether ``call`` means this one."""
+        if self.written:
+            return self.written.names(name)
         return bool(self.call) and is_called(name, str(parse_call(self.call)))
 
     def is_the_pair(self, names: Sequence[str]) -> bool:

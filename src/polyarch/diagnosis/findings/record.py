@@ -23,6 +23,8 @@ KINDS: tuple[Kind, ...] = get_args(Kind)
 
 OF_WRITES: tuple[Kind, ...] = ("race", "twice", "partial", "lost")
 """The columns of the table of writes."""
+OF_A_SCENARIO = "findings=0"
+"""The target of a scenario that a person has written."""
 RACE_ERROR = "race-error"
 """The cause of a race that leaves the data right, but a user with an error."""
 REPEATED_AMOUNT = "repeated-amount"

@@ -13,10 +13,12 @@ from pathlib import Path
 from typing import Any, Literal
 
 import msgspec
+from msgspec.structs import replace
 
 from polyarch.core.records import Record
 from polyarch.core.redaction import redacted
 from polyarch.diagnosis.findings.record import INVARIANT, OF_WRITES, Finding, Kind
+from polyarch.diagnosis.findings.written import Written, written_in
 from polyarch.diagnosis.oracle.aims import LOST_REPLY, RACE
 from polyarch.diagnosis.oracle.passages import OF_TIME
 from polyarch.experiment.results.stored import FINDING
@@ -29,15 +31,17 @@ _LONGEST_NAME = 30
 
 
 class SavedFinding(Record, frozen=True, kw_only=True, omit_defaults=True):
-    """It names a request and a kind of finding, but no call, because a repair may change the calls."""
+    """It is about a request and a kind of finding, and not only about one call, which a repair may change."""
 
     polyarch: str
     system: str
     """The name of its file in the project; empty for a command, which the user must give again."""
     on: Literal["local", "docker"]
     kind: Kind
-    fault: str
-    request: str
+    scenario: dict[str, str] = {}
+    """The fields of ``Written``.  In a file they take the place of the next three."""
+    fault: str = ""
+    request: str = ""
     other: str = ""
     quick: bool = True
     front: str = ""
@@ -56,6 +60,11 @@ class SavedFinding(Record, frozen=True, kw_only=True, omit_defaults=True):
     damage: tuple[str, ...] = ()
     kinds: dict[str, int] = {}
     """For each of its requests whose address had several kinds of write: their number."""
+
+    @property
+    def written(self) -> Written | None:
+        """Its scenario, which ``read_finding`` has checked."""
+        return written_in(self.scenario, str, is_exact=False) if self.scenario else None
 
     @property
     def finding(self) -> Finding:
@@ -96,8 +105,35 @@ def read_finding(file: Path, *, is_cached: bool = False) -> SavedFinding:
         raise ValueError(f"{file} is not a saved finding: {error}") from None
     if refused := [name for name in saved.options if not is_cached or name not in OPTIONS]:
         raise ValueError(f"{file} must not set --{refused[0]}: give that option yourself")
-    if is_cached and os.path.isabs(saved.system):
-        return saved
-    if saved.system and not re.fullmatch(r"[\w. -]+\.ya?ml|Procfile[\w.-]*", saved.system):
+    if (
+        saved.system
+        and not is_name_of_a_system(saved.system)
+        and not (is_cached and os.path.isabs(saved.system))
+    ):
         raise ValueError(f"{file}: its system must be the name of a Compose file or a Procfile")
+    if saved.scenario:
+        return _as_in_its_scenario(saved, file)
+    if not (saved.fault or saved.move):
+        raise ValueError(f"{file} is not a saved finding: it has neither a scenario nor a fault")
     return saved
+
+
+def _as_in_its_scenario(saved: SavedFinding, file: Path) -> SavedFinding:
+    """A person may have edited that, and even have turned a fault into a race."""
+
+    def place_of(field: str) -> str:
+        lines = enumerate(FINDING.limit.text(file).splitlines(), 1)
+        return f"{file}:{next((number for number, line in lines if f'"{field}":' in line), 1)}"
+
+    written = written_in(saved.scenario, place_of, is_exact=False)
+    kind = saved.kind
+    if written.way == RACE and kind in OF_WRITES:
+        kind = "race"
+    elif kind == RACE:
+        kind = "partial"
+    return replace(saved, kind=kind, fault=written.way, request=written.send, other=written.meanwhile)
+
+
+def is_name_of_a_system(name: str) -> bool:
+    """Whether it could be that of a Compose file or a Procfile, without a folder."""
+    return bool(re.fullmatch(r"[\w. -]+\.ya?ml|Procfile[\w.-]*", name))

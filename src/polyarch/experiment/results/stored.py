@@ -105,8 +105,8 @@ STORE_CHECK = Format("store check", limits.SCHEDULE)
 SYSTEM_CHECK = Format("system check", limits.SCHEDULE)
 """The failing schedules of real stores, and of applications."""
 
-FINDING = Format("finding", limits.SCHEDULE._replace(what="a saved finding"), (_unchanged,))
-"""Version 2 has messages among the steps of its journey."""
+FINDING = Format("finding", limits.SCHEDULE._replace(what="a saved finding"), (_unchanged, _unchanged))
+"""Version 2 has messages among the steps of its journey, and version 3 may have a scenario."""
 FORMATS = RECORD, PROFILE, RECORDING, SCHEDULE, FINDING
 
 

@@ -10,7 +10,7 @@ import os
 import re
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 import msgspec
 
@@ -194,10 +194,16 @@ class Requests(Job):
         found = journey_in(read_settings(Path(self.file), os.environ), self.setup.for_a_journey())
         return found and self._placed([found])[0]
 
-    def journey_of(self, steps: Sequence[str | dict[str, Any]], folder: Path) -> Script:
-        """A journey from elsewhere, which may upload only the files in its folder."""
+    def journey_of(self, steps: Map | Sequence[str | dict[str, Any]], folder: Path) -> Script:
+        """A journey from elsewhere, which may upload only the files in its folder.  A ``Map`` is a file that
+        has one."""
         captured = {name for step in self.setup.steps for name in step.capture}
-        read = [step_of(one if isinstance(one, dict) else {"ask": one}, captured, folder) for one in steps]
+        if isinstance(steps, Map):
+            read = [*cast("Script", journey_in(steps, self.setup)).steps]
+        else:
+            read = [
+                step_of(one if isinstance(one, dict) else {"ask": one}, captured, folder) for one in steps
+            ]
         for file in (Path(field.file) for step in read for field in step.request.form if field.file):
             if not file.resolve().is_relative_to(folder.resolve()):
                 raise ValueError(f"the journey uploads {file}, which is not in {folder}")

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from rich.console import RenderableType
 from rich.text import Text
 
-from polyarch.diagnosis.findings.record import OF_WRITES, Diagnosis
+from polyarch.diagnosis.findings.record import OF_A_SCENARIO, OF_WRITES, Diagnosis
 from polyarch.diagnosis.oracle.call_records import Calls
 from polyarch.report.figures import counted, several
 from polyarch.report.own_system.exit_code import exit_sentences
@@ -78,6 +78,10 @@ def _untested(found: Diagnosis, calls: Calls) -> Iterator[str]:
 
 def _of_a_replay(found: Diagnosis) -> str:
     (verdict,) = found.expected
+    if verdict.target == OF_A_SCENARIO and verdict.met is None:
+        return f"The scenario has no verdict: {verdict.reason}."
+    if verdict.target == OF_A_SCENARIO:
+        return "The scenario passes." if verdict.met else "The scenario fails."
     if verdict.met is None:
         return f"It is unknown whether the saved finding is repaired: {verdict.reason}."
     if verdict.reason:

@@ -86,7 +86,7 @@ class WriteCheck:
         reasons = []
         calls = [str(call) for request in self.notes.writes for call in request.calls]
         is_raced = self.scope.races and any(map(self.scope.is_the_call, calls))
-        if self.scope.call and not self.struck and not is_raced:
+        if self.scope.call and not (self.struck or is_raced or self.scope.written):
             known = ", ".join(map(repr, calls)) or "unknown"
             reasons.append(f"no chosen fault applies to {self.scope.call!r}; the calls are {known}")
         if self.scope.faults and not self.struck:

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from polyarch.diagnosis.checks.timers.examination import with_time
 from polyarch.diagnosis.checks.writes.breadth_first import BreadthFirst
+from polyarch.diagnosis.checks.writes.calls.written import Mistake, check_the_call, check_the_requests
 from polyarch.diagnosis.checks.writes.check import WriteCheck
 from polyarch.diagnosis.checks.writes.results import Results
 from polyarch.diagnosis.checks.writes.unseen import with_unseen_writes
@@ -38,21 +39,46 @@ def examine_writes(question: Question, source: Source, scope: Scope) -> Diagnosi
     ):
         lead(copy, share)
         copy.show()
-        examination = WriteExamination(copy, scope, share)
-        try:
-            examination.test()
-            found = examination.results.record()
-            examination.trace(found.findings or ())
-            of_others = (part.traced for part in examination.results.parts_of_others)
-            found = with_lines(found, *examination.traces, *of_others)
-            found = with_unseen_writes(found, copy, scope, examination.engine.deadline)
-            found = with_time(found, copy, scope, examination.end, examination.engine.deadline)
-        except KeyboardInterrupt:
-            copy.is_interrupted = True
-            examination.engine.interrupt()
-            raise Interrupted(replace(examination.results.record(), interrupted=True)) from None
-        assert found.calls is not None
-        return replace(found, calls=replace(found.calls, seconds=round(time.monotonic() - copy.ended, 1)))
+        return _examine(copy, scope, share)
+
+
+def examine_in_turn(
+    question: Question, source: Source, scopes: Sequence[Scope]
+) -> list[Diagnosis | ValueError]:
+    """The result of each written scenario, or its mistake.  They share one copy."""
+    results: list[Diagnosis | ValueError] = []
+    with fresh_copy(question, source, finds_lines=True) as copy:
+        copy.show()
+        for scope in scopes:
+            copy.ended = time.monotonic()
+            try:
+                results.append(_examine(copy, scope, Share()))
+            except Mistake as mistake:
+                results.append(mistake)
+    return results
+
+
+def _examine(copy: Copy, scope: Scope, share: Share) -> Diagnosis:
+    exact = scope.written if scope.written and scope.written.is_exact else None
+    if exact:
+        check_the_requests(exact, copy.journey.shown)
+    examination = WriteExamination(copy, scope, share)
+    try:
+        examination.test()
+        if exact:
+            check_the_call(exact, copy.journey.shown)
+        found = examination.results.record()
+        examination.trace(found.findings or ())
+        of_others = (part.traced for part in examination.results.parts_of_others)
+        found = with_lines(found, *examination.traces, *of_others)
+        found = with_unseen_writes(found, copy, scope, examination.engine.deadline)
+        found = with_time(found, copy, scope, examination.end, examination.engine.deadline)
+    except KeyboardInterrupt:
+        copy.is_interrupted = True
+        examination.engine.interrupt()
+        raise Interrupted(replace(examination.results.record(), interrupted=True)) from None
+    assert found.calls is not None
+    return replace(found, calls=replace(found.calls, seconds=round(time.monotonic() - copy.ended, 1)))
 
 
 def _help(scope: Scope, question: Question, source: Source, share: Share) -> None:

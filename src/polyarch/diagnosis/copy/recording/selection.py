@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from polyarch.diagnosis.copy.journey import Journey, Shown, work_of
 from polyarch.diagnosis.copy.recording.operations import label_of, operation_of
-from polyarch.diagnosis.findings.request_names import is_called, route_of
+from polyarch.diagnosis.findings.request_names import is_called, is_listed, route_of
 from polyarch.diagnosis.oracle.checkers.sequences import stored_values
 from polyarch.own_systems.requests.messages.redis import only_stores
 
@@ -25,7 +25,8 @@ def writes_of(journey: Journey, apart: Collection[str] = ()) -> list[Shown]:
     names: set[str] = set()
     known: set[object] = set()
     for one in journey.shown:
-        if any(is_called(one.name, name) for name in apart) and not _is_an_expected_refusal(one):
+        is_apart = is_listed(one.name, apart) or any(is_called(one.name, name) for name in apart)
+        if is_apart and not _is_an_expected_refusal(one):
             kinds[one] = one
             if not _is_write(one):
                 one.untested = "it changes no data"

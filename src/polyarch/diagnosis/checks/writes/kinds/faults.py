@@ -84,6 +84,8 @@ def _is_wanted(notes: Notes, request: Request, aim: Aim) -> bool:
     twins = {aim.part, *(service_of(process) for process, name in notes.services.items() if name == aim.part)}
     if aim.way not in possible or (scope.parts and not twins & {*scope.parts}):
         return False
+    if scope.written and aim.way == scope.written.way and scope.written.names(str(call)):
+        return True
     is_selective = aim.way in (REFUSED, LATE) or (scope.quick and aim.way in BETWEEN_SERVICES)
     if is_selective and not scope.call:
         is_chosen = not scope.only or (aim.part, aim.way) in scope.only

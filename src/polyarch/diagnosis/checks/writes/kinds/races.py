@@ -29,6 +29,7 @@ from polyarch.diagnosis.checks.writes.calls.pairs import (
     stock_of,
     twice,
 )
+from polyarch.diagnosis.checks.writes.calls.written import named_points, with_named_pairs
 from polyarch.diagnosis.checks.writes.kind import ExperimentKind, Inquiry
 from polyarch.diagnosis.checks.writes.notes import Notes
 from polyarch.diagnosis.copy.journey import Request
@@ -38,6 +39,7 @@ from polyarch.diagnosis.engine.scope import Scope
 from polyarch.diagnosis.engine.steps import Doubt
 from polyarch.diagnosis.findings.damage import damage_of
 from polyarch.diagnosis.findings.record import Finding
+from polyarch.diagnosis.findings.written import ANY
 from polyarch.diagnosis.oracle.aims import RACE, SQLITE, Call
 from polyarch.diagnosis.oracle.call_records import Calls, Gap, Unguarded
 from polyarch.diagnosis.oracle.checkers.races import repeated_work
@@ -61,13 +63,21 @@ class _WithoutEdge(NamedTuple):
 
 def inquiries(notes: Notes, write: Request) -> Iterator[Inquiry]:
     """One for each pair."""
+    if written := notes.scope.written:
+        return _about(notes, with_named_pairs(written, write, [*pairs_of(write)]), _CANDIDATES)
     return _about(notes, pairs_of(write), _CANDIDATES)
 
 
 def about_pages(notes: Notes) -> Iterator[Inquiry]:
     """One for each pair of readers."""
     writes = {*notes.writes}
-    return _about(notes, pairs_of_readers([read for read in notes.readers if read not in writes]), _READERS)
+    reads = [read for read in notes.readers if read not in writes]
+    pairs = [*pairs_of_readers(reads)]
+    if written := notes.scope.written:
+        sent = (read for read in reads if written.sends(read.name) and read.works)
+        named = [pair for read in sent for pair in with_named_pairs(written, read, ())]
+        pairs = named if written.is_exact else [*dict.fromkeys([*pairs, *named])]
+    return _about(notes, pairs, _READERS)
 
 
 def _about(notes: Notes, candidates: Iterable[Pair], most: int) -> Iterator[Inquiry]:
@@ -90,6 +100,13 @@ def _is_a_double_click(pair: Pair) -> bool:
 
 
 def _points(scope: Scope, pair: Pair) -> list[Call]:
+    if scope.written is None:
+        return _likely_points(scope, pair)
+    named = named_points(scope.written, pair)
+    return named if scope.written.is_exact else [*dict.fromkeys([*named, *_likely_points(scope, pair)])]
+
+
+def _likely_points(scope: Scope, pair: Pair) -> list[Call]:
     points = points_of(pair, quick=scope.quick and not scope.call)
     if pair.holds_worker:  # a hold at the last such call lets the job's earlier reads go stale
         points += [call for call in contested_calls(pair)[-1:] if call not in points]
@@ -115,7 +132,12 @@ def _race(notes: Notes, pair: Pair) -> Steps[Conclusion]:
         return Finished()
     sooner = None
     if earlier is not later and not (sooner := (yield from _sooner(pair))):
-        return NotApplicable()
+        if not (scope.written and scope.written.is_exact):
+            return NotApplicable()
+        if later.samples[0].answers[0].accepted and not later.usual.is_read:
+            why = f"{later.name} needs a step from {earlier.name} on, so reorder the journey"
+            yield Doubt(undecided(notes, pair, why))
+            return Finished()
     if not was_caught:  # a second look must not displace another pair
         notes.add(pair)
     yield from overlap(notes, pair, _points(scope, pair))
@@ -204,6 +226,9 @@ def coverage(notes: Notes, calls: Calls) -> Calls:
     found = tuple(caught.race for caught in _distinct(notes))
     calls = replace(calls, races=found, raced=len(raced), raced_workers=tuple(sorted(workers)))
     calls = replace(calls, unguarded=tuple(notes.of(Unguarded)))
+    written = notes.scope.written
+    if written and written.is_exact and written.call != ANY:
+        return calls
     return calls.with_gaps(_out_of_reach(notes))
 
 

@@ -1,0 +1,6 @@
+polyarch: scenario 1
+journey:
+  - POST /locker
+send: POST /locker
+hold: SET locker
+meanwhile: POST /locker
