@@ -15,6 +15,7 @@ from polyarch.diagnosis.oracle.observation import Answer, Context, Observation, 
 from polyarch.diagnosis.oracle.usual.requests import Usual
 from polyarch.own_systems.instruments.feeds.feed import WAITING, Change, net
 from polyarch.runtimes.links.call_faults import Message, Point
+from polyarch.runtimes.links.protocols.names import DELIVERY
 
 CONTEXT = Context(feeds=("db", "redis"))
 ORDER, INVOICE = (Change("db", table, "row", "1", None, '{"cents": 700}') for table in ("orders", "invoices"))
@@ -140,6 +141,12 @@ def test_a_job_that_one_of_the_requests_always_leaves_is_no_backlog(monkeypatch)
 def test_a_call_that_stays_open_is_named(monkeypatch):
     system = Timeline(monkeypatch, (0, ORDER, {"answered": False}))
     assert system.settle(ANSWERED, usually(ORDER)).caveat == Gate.CALLS
+
+
+def test_a_call_that_is_answered_with_the_next_job_is_not_open(monkeypatch):
+    system = Timeline(monkeypatch, (0, ORDER, {"answered": False}))
+    system.made.append(Timed(Call("POST /", "web", "db", DELIVERY), 0.001, 0.001, asked=False))
+    assert system.settle(ANSWERED, usually(ORDER)).caveat == ""
 
 
 def test_a_system_that_keeps_talking_is_named(monkeypatch):

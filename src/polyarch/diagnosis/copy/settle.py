@@ -28,7 +28,7 @@ from polyarch.diagnosis.copy.polling import attempts
 from polyarch.diagnosis.copy.scenario import TOO_LATE, Unreadable
 from polyarch.diagnosis.oracle.aims import KILLED, LATE, RACE, REFUSED, Call
 from polyarch.diagnosis.oracle.checkers.work import judge
-from polyarch.diagnosis.oracle.observation import Context, Observation
+from polyarch.diagnosis.oracle.observation import Context, Observation, Timed
 from polyarch.diagnosis.oracle.usual.facts import Place
 from polyarch.diagnosis.oracle.usual.requests import Usual
 from polyarch.own_systems.instruments.feeds.feed import WAITING
@@ -272,7 +272,15 @@ class Settler:
             return False
         calls = self.observer.calls(next(iter(answered)).request)
         fault = max((timed.end for timed in calls if timed.struck), default=-1.0)
-        return any(not timed.answered and timed.call in answered and timed.begin > fault for timed in calls)
+        waiting = (timed for timed in calls if not timed.answered and timed.call in answered)
+        return any(timed.begin > fault and not _has_brought_a_job(timed, calls) for timed in waiting)
+
+
+def _has_brought_a_job(asking: Timed, calls: Sequence[Timed]) -> bool:
+    """A broker may answer the end of one job with the next, and that answer counts as a delivery."""
+    link = asking.call.caller, asking.call.callee
+    deliveries = (timed for timed in calls if timed.call.name == DELIVERY and timed.begin >= asking.begin)
+    return any((timed.call.caller, timed.call.callee) == link for timed in deliveries)
 
 
 def _usually_answered(expected: Expected) -> set[Call]:
