@@ -10,6 +10,7 @@ from polyarch.diagnosis.copy.settle import Settler
 from polyarch.diagnosis.oracle.usual.background import idle_messages, pauses_in
 from polyarch.diagnosis.oracle.usual.facts import UNIQUE, Place, place_of
 from polyarch.own_systems.instruments.feeds.feed import WAITING, net
+from polyarch.runtimes.links.protocols.names import DELIVERY
 
 
 async def watch_the_idle_system(
@@ -19,6 +20,7 @@ async def watch_the_idle_system(
     ``filled``: where requests have added rows, if that is known.  Only those can be their queues."""
     observer = settler.observer
     began = observer.now
+    first_job: int | None = None
     await observer.changes.read()
     for turn in itertools.count():
         await observer.watch()
@@ -29,11 +31,16 @@ async def watch_the_idle_system(
         )
         is_draining = any(filled is None or place_of(change) in filled for change in gone)
         is_late_work = any(UNIQUE.search(f"{change.table} {change.after}") for change in changes)
-        if not changes or (not is_draining and turn >= (3 if is_late_work else 1)):
+        await observer.look()
+        has_a_job = any(message.point.name == DELIVERY for message in observer.messages)
+        if has_a_job and first_job is None:
+            first_job = turn
+        # A worker that has connected late gets the journey's job only now, and may end it in the next turn.
+        last_turn = max(3 if is_late_work else 1, 0 if first_job is None else first_job + 2)
+        if not (changes or has_a_job) or (not is_draining and turn >= last_turn):
             break
         if observer.now > began + durations.DRAINING + 3 * seconds:
             return False
-    await observer.look()
     observer.idle |= idle_messages(observer.messages)
     observer.context = replace(
         observer.context,
