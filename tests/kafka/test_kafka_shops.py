@@ -86,7 +86,8 @@ def test_the_shop_without_a_bug_gets_ok_in_every_cell(tmp_path, language):
 @pytest.mark.parametrize(("bug", "kinds"), [("", set()), ("handled-twice", {"twice"})])
 def test_a_record_from_a_test_is_a_step_of_the_journey(tmp_path, bug, kinds):
     code, found, answer = broken(tmp_path, "go", bug, tests=PRODUCE)
-    assert (code, {finding.kind for finding in found.findings}) == (len(kinds), kinds)
+    assert (code, {finding.kind for finding in found.findings}) == (1 if bug else 3, kinds)
+    assert found.unreached == ("web",)  # the test sends it no request
     (cells,) = [line.split()[2:] for line in answer.splitlines() if line.startswith("KAFKA /orders ")][:1]
     assert cells[1:] == ["FOUND" if bug else "ok", "ok", "ok"]
     assert bug or cells[0] == "ok"

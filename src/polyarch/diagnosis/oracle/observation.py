@@ -1,4 +1,4 @@
-"""What an experiment has seen, as plain data.  The lab makes observations, and ``checkers`` judge them."""
+"""What an experiment has seen, as plain data.  A copy makes observations, and ``checkers`` judge them."""
 
 from __future__ import annotations
 
