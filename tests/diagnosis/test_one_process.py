@@ -2,7 +2,6 @@
 
 import asyncio
 import functools
-import time
 from collections import Counter
 from types import SimpleNamespace
 from unittest import mock
@@ -62,18 +61,9 @@ def test_only_a_kind_that_works_once_costs_a_restart(monkeypatch, works_again):
     assert examination.perform.called != works_again
 
 
-class Clients:
-    """The part of an experimenter that a burst uses."""
-
-    spawn = staticmethod(asyncio.ensure_future)
-
-    @property
-    def now(self):
-        return time.monotonic()
-
-
 def rounds_that_send(exchange):
-    rounds = SimpleNamespace(origin=SimpleNamespace(substitutes={}, exchange=exchange), is_late=False)
+    sender = SimpleNamespace(message_of=lambda step: step.sent, exchange=exchange)
+    rounds = SimpleNamespace(sender=sender, is_late=False)
     rounds.exchange = functools.partial(measuring._Rounds.exchange, rounds)
     rounds.play_up_to = mock.AsyncMock()
     return rounds
@@ -99,8 +89,8 @@ def test_workers_are_seen_although_one_has_accepted_the_first_connections(monkey
         server = runner.run(listen())
         door = Door(server.addresses[0][1])
         rounds = rounds_that_send(lambda _, request: door.exchange(request, None))
-        trial = SimpleNamespace(perform=lambda work: runner.run(work(Clients())))
-        rounds.examination = SimpleNamespace(trial=trial)
+        subject = SimpleNamespace(wait=lambda work: runner.run(work()))
+        rounds.examination = SimpleNamespace(subject=subject)
         burst = measuring._burst(rounds, step, "web")
         runner.run(door.close())
         runner.run(server.cleanup())

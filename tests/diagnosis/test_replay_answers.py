@@ -39,7 +39,7 @@ def half_done(cause, service):
 def test_the_answer_says_what_was_seen(monkeypatch, findings, calls, met, words):
     monkeypatch.setattr(repeating, "diagnosed", lambda record: record)
     found = Diagnosis(system="", front="", requests=(), parts=(), run=None, findings=findings, calls=calls)
-    judged = repeating._judged(found, SAVED, "polyarch replay")
+    judged = repeating.judged_finding(found, SAVED, "polyarch replay")
     assert judged.expected[0].met is met
     assert closing._of_a_replay(judged).endswith(words)
 
@@ -68,4 +68,4 @@ def test_a_name_that_may_have_moved_is_sought_among_all_its_requests(name, kinds
         system="", front="", requests=(), parts=(), run=None, reached=Reached(writes=tuple(writes)),
         expected=(Judged("findings.partial=0", met),),
     )  # fmt: skip
-    assert (name in repeating._renamed(saved, found)) == is_sought
+    assert (name in repeating.renamed_requests(saved, found)) == is_sought

@@ -55,5 +55,5 @@ def test_few_readings_a_coarse_clock_or_one_outlier_show_no_change(readings):
 @pytest.mark.parametrize(("readings", "said"), [(STEADY, False), (CHANGING, True)])
 def test_the_answer_says_that_the_speed_has_varied(readings, said):
     found = Measurement({}, Counter(), {}, speed_spread=speedometer(readings).spread)
-    doubts = " ".join(_doubts(found, Counter(), Counter(), 0.0))
+    doubts = " ".join(_doubts(found, Counter(), Counter()))
     assert ("varied by a factor of 2.0" in doubts) == said

@@ -206,6 +206,7 @@ def renamed_requests(saved: SavedFinding, found: Diagnosis) -> dict[str, str]:
 def judged_finding(
     found: Diagnosis, saved: SavedFinding, command: str, ignored: Sequence[str] = ()
 ) -> Diagnosis:
+    """The record of a replay, with its verdict on the saved finding."""
     if not (saved.rewinds or saved.parts):
         found = replace(found, findings=tuple(map(as_of_a_visit, found.findings or ())))
     same, target = recurrences(saved.finding, found), f"findings.{saved.kind}=0"

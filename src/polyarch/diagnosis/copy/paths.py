@@ -47,6 +47,7 @@ def _is_a_long_word(text: str) -> bool:
 
 
 def is_id(text: str) -> bool:
+    """Whether a part of a path differs from run to run."""
     if _SMALL_ID.fullmatch(text) or _is_a_long_word(text):
         return False
     return without_values(text) != text or bool(_RANDOM_LETTERS.search(text))
