@@ -56,7 +56,7 @@ class _Test:
     target: str
     parameters: Mapping[str, Any]
     steps: Map | Sequence[str | dict[str, Any]]
-    """Its own journey, if it has one."""
+    """The journey in the file; empty if that of the settings is used."""
     scope: Scope
     apart: Sequence[str] = ()
     """See ``Source.apart``."""

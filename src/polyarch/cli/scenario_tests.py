@@ -15,14 +15,14 @@ _OUTCOMES = pytest.StashKey["dict[Path, Outcome]"]()
 
 
 class ScenarioFile(pytest.File):
-    """It holds one test."""
+    """A file with a scenario or a saved finding, which holds one test."""
 
     def collect(self) -> Iterator[pytest.Item]:
         yield ScenarioTest.from_parent(self, name=self.path.name.partition(".scenario.")[0])
 
 
 class ScenarioTest(pytest.Item):
-    """It passes if ``polyarch replay`` would exit with 0."""
+    """The test of one file, which passes if ``polyarch replay`` would exit with 0."""
 
     def runtest(self) -> None:
         outcome = self._outcomes()[self.path]

@@ -1,8 +1,6 @@
 """Finds the lines of confirmed findings: sends each request again, holds it at the calls of their stories,
 and asks the caller for its stacks.  The verdicts are final before this begins."""
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import Collection, Sequence

@@ -30,13 +30,13 @@ class Spread:
 
     def add(self, deliveries: Iterable[Delivered]) -> None:
         """Note further deliveries, in the order of time."""
-        for one in deliveries:
-            if one.message is None:
-                self._unknown.add(one.node)
+        for delivery in deliveries:
+            if delivery.message is None:
+                self._unknown.add(delivery.node)
                 continue
-            message = self._messages.setdefault(one.message, _Message(one.at, one.at))
-            message.last = one.at
-            message.holders |= 1 << one.node
+            message = self._messages.setdefault(delivery.message, _Message(delivery.at, delivery.at))
+            message.last = delivery.at
+            message.holders |= 1 << delivery.node
 
     def headline(self, run: Run, incidents: Sequence[Incident]) -> str:
         """How many messages have reached everybody, and how many have not; empty if there are none."""

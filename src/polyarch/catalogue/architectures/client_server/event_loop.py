@@ -108,7 +108,7 @@ class EventLoop(Architecture):
     tradeoff = Tradeoff(
         wins="latency p90", unmeasured="is harder to program", against="single_threaded", scene={"rate": 300},
         kill="server-0", events=("notices that the server is gone", "failed"), service="stops",
-        aftermath="There is no other server, so every request fails until it is revived.",
+        aftermath="The only server is dead, so every request fails until you revive it.",
     )  # fmt: skip
 
     connections: int = parameter(1000, "maximum number of concurrent requests; more are refused", least=1)

@@ -77,7 +77,7 @@ class SingleThreaded(Architecture):
     tradeoff = Tradeoff(
         pays="latency p90", unmeasured="is simpler", against="thread_pool", scene={"rate": 300},
         kill="server-0", events=("notices that the server is gone", "failed"), service="stops",
-        aftermath="There is no other server, so every request fails until it is revived.",
+        aftermath="The only server is dead, so every request fails until you revive it.",
     )  # fmt: skip
 
     queue: int = parameter(100, "capacity of the queue; more requests are refused", least=0)

@@ -71,7 +71,7 @@ class ThreadPerConnection(Architecture):
         wins="refused_share", pays="latency p90", against="thread_pool:threads=8", scene={"threads": 10000},
         measured={"rate": 1500}, kill="server-0", events=("notices that the server is gone", "failed"),
         service="stops",
-        aftermath="There is no other server, so every request fails until it is revived.",
+        aftermath="The only server is dead, so every request fails until you revive it.",
     )  # fmt: skip
 
     threads: int = parameter(

@@ -78,7 +78,7 @@ class ThreadPool(Architecture):
         measured={"rate": 1500}, kill="server-0", events=("notices that the server is gone", "failed"),
         service="stops",
         settings=("threads", "queue"),
-        aftermath="There is no other server, so every request fails until it is revived.",
+        aftermath="The only server is dead, so every request fails until you revive it.",
     )  # fmt: skip
 
     threads: int = parameter(8, "threads of the pool", least=1, most=10_000)

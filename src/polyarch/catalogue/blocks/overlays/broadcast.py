@@ -123,11 +123,8 @@ class BroadcastMember(Node):
         return Account(self.address, life, self.since, tuple(self.log), self.copies, self.sent)
 
     def picture(self) -> Picture:
-        return Picture(state={"messages": len(self.store)}, delivered=self.latest_deliveries())
-
-    def latest_deliveries(self) -> list[int]:
-        """The numbers of the messages that its picture holds."""
-        return [delivery.message for delivery in self.log[-MOST_DELIVERED:]]
+        delivered = [delivery.message for delivery in self.log[-MOST_DELIVERED:]]
+        return Picture(state={"messages": len(self.store)}, delivered=delivered)
 
 
 class BroadcastClient(Broadcaster):

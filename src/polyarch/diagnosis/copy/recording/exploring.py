@@ -1,7 +1,5 @@
 """Gives the explorer a copy of a system, provided that nothing in it can reach real data."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Collection, Mapping, Sequence
 

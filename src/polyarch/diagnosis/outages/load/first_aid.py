@@ -1,7 +1,5 @@
 """What users are told when none of their writes works: the service's own error, and the remedies."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Mapping
 
